@@ -28,6 +28,7 @@ import { addStorageRoute } from './operate/storage.ts'
 import { pageFiles } from './page-files.ts'
 import type { Recording } from './queues/recording.ts'
 import { addQueueRoutes } from './queues/routes.ts'
+import { createWorkerCensus } from './queues/workers.ts'
 import { createUserClients } from './users/clients.ts'
 import { loadUsers } from './users/users.ts'
 import type { Processes } from './watch/processes.ts'
@@ -99,7 +100,7 @@ export async function createServing(context: RoleContext, parts: ConsoleParts): 
       (http) => addAmqpRoutes(http, processes, context),
       (http) => addCommandRoute(http, watched, context),
       (http) => addStorageRoute(http, roster),
-      (http) => addQueueRoutes(http, client, recording),
+      (http) => addQueueRoutes(http, client, recording, createWorkerCensus(processes, roster)),
       (http) => addPastRoute(http, app, roster),
       (app) => addLabRoutes(app, { config, logger, clusterKey, client, watched }),
     ],

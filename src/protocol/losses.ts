@@ -6,8 +6,6 @@
 
 /** The error of a job that is dead because its line is lost. */
 export const DAMAGED = 'damaged'
-/** The id that `queue:dead` gives the group of these jobs: the beginning of the SHA-256 of their error. */
-export const DAMAGED_GROUP = '41f0c27c00'
 
 /** The bytes [from, to) of a file. */
 export type ByteRange = [from: number, to: number]

@@ -1,4 +1,5 @@
 /** Finds out why a request gets no final answer. It names a missing majority only if one is missing. */
+
 import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { StartError } from '../../platform/base/start-error.ts'
@@ -6,6 +7,7 @@ import type { Config } from '../../platform/config/config.ts'
 import { AskError } from '../../platform/net/ask.ts'
 import { type Reason, withoutTryAgain } from '../../protocol/errors.ts'
 import { Failure } from '../failure.ts'
+import { foundOf } from '../terminal/diagnosis.ts'
 import { findContainers, isRunning } from './containers.ts'
 import { presenceOf, reviving, whyAbsent, whyDown } from './down.ts'
 import { type Cause, isLocal } from './probe.ts'
@@ -46,12 +48,14 @@ const tooFew = (running: number, total: number): string =>
 
 /** @returns what ref or the servers know to be wrong, or null */
 async function askCluster(config: Config, hasRef: boolean): Promise<string | null> {
-  const { describeStandstill, lacksMajority, readRoster, readStatus } = await import('./status.ts')
+  const { diagnoseStandstill, lacksMajority, readRoster, readStatus } = await import('./status.ts')
   try {
     // Somebody waits for this, and a server may be slow to answer. But without ref, only that shows which ones run.
     const { ref, rows } = hasRef ? { ...(await readRoster(config)), rows: [] } : await readStatus(config)
     const running = ref.servers.filter(({ alive }) => alive).length
-    return lacksMajority(ref) ? tooFew(running, ref.total) : (describeStandstill(rows)?.text ?? null)
+    if (lacksMajority(ref)) return tooFew(running, ref.total)
+    const standstill = diagnoseStandstill(rows)
+    return standstill && foundOf(standstill)
   } catch (error) {
     // The user may not have the cluster's key.
     if (error instanceof Failure || error instanceof StartError || error instanceof AskError) return null

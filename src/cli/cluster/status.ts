@@ -2,11 +2,14 @@
  * Reads the state of the cluster: ref reports which servers there are, and each server reports its own state. While ref
  * is away, the servers do both.
  */
+
 import type { Config } from '../../platform/config/config.ts'
 import { servers as serversNamed } from '../../platform/logger/phrases.ts'
 import type { Authority } from '../../platform/net/ask.ts'
 import { type AskError, type AskTarget, askRefStatus, askServerStatus, OTHER_CLUSTER } from '../../platform/net/ask.ts'
 import { askRoster } from '../../platform/net/roster.ts'
+import type { Diagnosis } from '../../protocol/display/diagnosis.ts'
+import { OF_CLUSTER } from '../../protocol/display/troubles.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
 import { EXIT, Failure } from '../failure.ts'
@@ -85,13 +88,23 @@ function asFound(roster: RefStatus, asked: readonly Row[]): Status {
 }
 
 /** Says where the order stands still, and for how long; null if it does nowhere. */
-export function describeStandstill(rows: readonly Row[]): { text: string; isEverywhere: boolean } | null {
+export function diagnoseStandstill(rows: readonly Row[]): (Diagnosis & { isEverywhere: boolean }) | null {
   const stalled = rows.filter(isStalled)
   if (stalled.length === 0) return null
   const isEverywhere = !rows.some((row) => !isStalled(row) && isServing(row))
   const seconds = Math.floor(Math.min(...stalled.map(({ status }) => status!.stalledMs!)) / 1000)
-  const where = isEverywhere ? '' : ` on ${serversNamed(stalled.map(({ rank }) => rank))}`
-  return { text: `the order stands still${where}: nothing has been ordered for ${seconds} s`, isEverywhere }
+  const row = isEverywhere ? OF_CLUSTER.standstill : OF_CLUSTER.partial_standstill
+  const followsLog = stalled.some(({ status }) => status!.log !== undefined)
+  const values = { seconds, servers: serversNamed(stalled.map(({ rank }) => rank)) }
+  return { row: followsLog ? { ...row, remedy: OF_CLUSTER.no_log.remedy } : row, values, isEverywhere }
+}
+
+/** Says why the servers are too few for a write; null if they are enough, or follow a log. */
+export function diagnoseQuorum(ref: RefStatus): Diagnosis | null {
+  const { engine, view, total } = ref
+  if (engine === 'log') return null
+  if (view === null) return { row: OF_CLUSTER.no_view, values: { total } }
+  return lacksMajority(ref) ? { row: OF_CLUSTER.no_majority, values: { quorum: view.quorum, total } } : null
 }
 
 export const isStalled = ({ status }: Row): boolean => (status?.stalledMs ?? 0) > 0

@@ -45,8 +45,8 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
   app.get('/summary', shared(createSummaries(gather)))
   app.get('/audit', async () => {
     const sums: Record<string, number> = {}
+    // Every broker records every change of keys.
     for (const { readings } of await gather())
-      // Every broker records every change of keys.
       for (const [event, count] of Object.entries(readings.security_events_total ?? {}))
         sums[event] = event === 'key_changed' ? Math.max(sums[event] ?? 0, count) : (sums[event] ?? 0) + count
     return sums

@@ -1,4 +1,5 @@
 /** Turns readings of all processes into what an operator asks: how much, how fast, who is behind, and why. Pure. */
+
 import { createHistogram, quantile, sumOf } from '../../platform/metrics/histogram.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
 import type {
@@ -7,8 +8,8 @@ import type {
   ProcessSummary,
   ServerSummary,
   Summary,
-  Trouble,
 } from '../../protocol/console/summary.ts'
+import { type ProcessTrouble, TROUBLE_OF_STATE } from '../../protocol/display/troubles.ts'
 import type { Measured } from './gather.ts'
 
 /** `at` is a monotonic time, ms. */
@@ -17,15 +18,6 @@ export type Sample = { at: number; processes: Measured[] }
 /** A server that is behind has its disk to blame if an fsync took this long, or its CPU if it used this much of a core. */
 const SLOW_FSYNC_MS = 100
 const BUSY_CPU = 0.9
-
-const TROUBLE_OF_STATE: Readonly<Record<string, Trouble>> = {
-  loading: 'loading',
-  repairing: 'repairing',
-  'catching-up': 'copying',
-  'cut-off': 'cut_off',
-  learner: 'copying',
-  frozen: 'changing_view',
-}
 
 /** A process, with the oldest readings of its current run, and how long ago they were taken. */
 type Change = Measured & { before: Readings; seconds: number }
@@ -143,7 +135,7 @@ function summariseListener(change: Change): ListenerSummary {
   }
 }
 
-function troubleOfProcess({ role, state, readings }: Measured): Trouble | null {
+function troubleOfProcess({ role, state, readings }: Measured): ProcessTrouble | null {
   if (readings.up === 0) return state === 'down' ? 'down' : 'silent'
   if (readings.ready === 0) return role === 'listener' ? 'no_clients' : 'waiting'
   return readings.listener_blocked_publishers ? 'blocking' : null
@@ -164,7 +156,7 @@ function summariseServer(change: Change, reached: number): ServerSummary {
   return { ...server, trouble: troubleOfServer(server, change.readings) }
 }
 
-function troubleOfServer({ trouble, behind, fsync, cpu }: ServerSummary, readings: Readings): Trouble | null {
+function troubleOfServer({ trouble, behind, fsync, cpu }: ServerSummary, readings: Readings): ProcessTrouble | null {
   const [state = ''] = Object.keys(readings.state ?? {})
   if (readings.disk_full === 1) return 'disk_full'
   if (readings.hears_quorum === 0) return 'no_majority'

@@ -1,11 +1,17 @@
 /** The state of the cluster in one sentence, which every page shows. */
+
 import type { FileChange } from '../../protocol/changes.ts'
 import type { LiveServer, LiveStatus } from '../../protocol/console/live.ts'
+import type { Values } from '../../protocol/display/diagnosis.ts'
+import { OF_CLUSTER } from '../../protocol/display/troubles.ts'
+import { nameOf } from './diagnosis.tsx'
 import { commandName } from './installation.ts'
 import { connection, isAnswering, isServing, isSurvivor, status } from './live.ts'
 import { capitalised, list, number, serversNamed, stateNamed, t } from './words.ts'
 
 type Judgement = [mood: 'good' | 'warn' | 'bad' | 'faint', text: string]
+
+const named = (kind: keyof typeof OF_CLUSTER, values: Values = {}): string => nameOf({ row: OF_CLUSTER[kind], values })
 
 /** The files in a state of repair, each with the ranks of its servers. */
 function filesThatAre(wanted: FileChange['state'], servers: readonly LiveServer[]): [log: string, ranks: number[]][] {
@@ -21,7 +27,7 @@ const UNABLE: readonly LiveServer['state'][] = ['cut-off', 'full', 'loading', 'r
 function judge(status: LiveStatus): Judgement {
   const [mood, text] = judgeServers(status)
   if (!status.refAway) return [mood, text]
-  if (mood === 'bad' || mood === 'warn') return [mood, `${text}; ${t('ref is away', 'o ref está ausente')}`]
+  if (mood === 'bad' || mood === 'warn') return [mood, `${text}; ${named('ref_away')}`]
   return ['warn', t('The servers go on while ref is away', 'Os servidores seguem sem o ref')]
 }
 
@@ -50,23 +56,22 @@ function judgeServers(status: LiveStatus): Judgement {
   const standsStill = stalled.length > 0 && servers.filter(isServing).every((server) => stalled.includes(server))
   if (able.length < (view?.quorum ?? 1) || servers.some(isSurvivor))
     return standsStill
-      ? ['bad', t('No majority: the order stands still', 'Sem maioria: a ordem está parada')]
-      : ['bad', t('No majority: writes wait', 'Sem maioria: as escritas esperam')]
-  if (standsStill) return ['bad', t('The order stands still', 'A ordem está parada')]
-  if (able.some(({ diskFull }) => diskFull))
-    return ['bad', t('A disk is full: producers wait', 'Disco cheio: os produtores esperam')]
+      ? ['bad', `${t('No majority', 'Sem maioria')}: ${named('standstill')}`]
+      : ['bad', named('no_majority')]
+  if (standsStill) return ['bad', named('standstill')]
+  if (able.some(({ diskFull }) => diskFull)) return ['bad', named('disk_full')]
   const troubled = servers.find((server) => !isAnswering(server)) ?? servers.find((server) => !isServing(server))
   if (troubled !== undefined) {
     const ranks = servers.filter(({ state }) => state === troubled.state).map(({ rank }) => rank)
     const verb = ranks.length === 1 ? t('is', 'está') : t('are', 'estão')
-    return ['warn', `${capitalised(serversNamed(...ranks))} ${verb} ${stateNamed(troubled.state)}`]
+    return ['warn', `${serversNamed(...ranks)} ${verb} ${stateNamed(troubled.state)}`]
   }
   if (stalled.length > 0) {
     const where = serversNamed(...stalled.map(({ rank }) => rank))
-    return ['warn', t(`The order stands still on ${where}`, `A ordem está parada: ${where}`)]
+    return ['warn', named('partial_standstill', { servers: where })]
   }
-  const named = ['client', 'server', ...(refAway ? ['ref'] : [])]
-  const down = processes.filter(({ role, state }) => (state === 'down' || state === 'silent') && !named.includes(role))
+  const others = ['client', 'server', ...(refAway ? ['ref'] : [])]
+  const down = processes.filter(({ role, state }) => (state === 'down' || state === 'silent') && !others.includes(role))
   if (down.length > 0) return ['warn', `${t('No answer', 'Sem resposta')}: ${list(down.map(({ name }) => name))}`]
   if (comparison?.ranks.length !== servers.length)
     return ['faint', t('Comparing the files…', 'Comparando os arquivos…')]
@@ -81,7 +86,7 @@ export function Verdict() {
   const [mood, text] = judgement
   return (
     <p class="verdict" role="status">
-      <i class={`dot ${mood}`} /> {text}
+      <i class={`dot ${mood}`} /> {capitalised(text)}
     </p>
   )
 }
@@ -90,7 +95,7 @@ export function Verdict() {
 export function Differences() {
   const servers = status.value?.servers ?? []
   const [lost, repairing] = [filesThatAre('lost', servers), filesThatAre('repairing', servers)]
-  const named = [...lost, ...repairing].map(([log]) => log)
+  const mentioned = [...lost, ...repairing].map(([log]) => log)
   const isAlone = status.value !== null && isSingle(status.value)
   return (
     <>
@@ -137,7 +142,7 @@ export function Differences() {
           )}
         </p>
       ))}
-      <Compared except={named} />
+      <Compared except={mentioned} />
     </>
   )
 }

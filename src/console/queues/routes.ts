@@ -2,6 +2,7 @@
  * `GET /queues`: the queues by need, with their history. It has the names of all queues, so neither the token of a key
  * nor the monitoring token opens it. A visitor gets only the queues that it may list.
  */
+
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { CallError, type Client } from '../../client/client.ts'
@@ -16,6 +17,7 @@ import type { Recorder } from './recorder.ts'
 import type { Recording } from './recording.ts'
 import { createSurvey, type Reading } from './survey.ts'
 import type { NamedQueue, QueueOverview, Totals } from './types.ts'
+import type { CompleteWorkers } from './workers.ts'
 
 const MOST_LISTED = 100
 const MOST_NAMED = 3
@@ -31,7 +33,12 @@ const QUERY = z.strictObject({
 const CHANNELS = z.strictObject({ channel: z.union([z.string(), z.array(z.string()).max(MOST_LISTED)]).default([]) })
 
 /** @param recording null if a plug-in has replaced the queues */
-export function addQueueRoutes(http: FastifyInstance, client: Client, recording: Recording | null): void {
+export function addQueueRoutes(
+  http: FastifyInstance,
+  client: Client,
+  recording: Recording | null,
+  completeWorkers: CompleteWorkers,
+): void {
   const read = (request: FastifyRequest, queue?: string): Promise<Reading> => {
     if (recording === null) throw new HttpError(404, 'a plug-in has replaced the queues')
     const visitor = visitors.get(request)
@@ -54,7 +61,8 @@ export function addQueueRoutes(http: FastifyInstance, client: Client, recording:
     }
     const reading = await read(request, query.queue)
     if (!named.has(reading)) named.set(reading, withAmqpNames(reading, declarations))
-    return overviewOf({ ...reading, queues: await named.get(reading)! }, await recording!.recorder, query)
+    const overview = overviewOf({ ...reading, queues: await named.get(reading)! }, await recording!.recorder, query)
+    return { ...overview, queues: await completeWorkers(overview.queues) }
   })
   // The schedules link to a queue of their channel, by preference to that of the same name.
   http.get('/queues/of', async (request) => {

@@ -1,6 +1,8 @@
 /** Reads the queues for the history and for all browsers together. */
+
 import type { Client } from '../../client/client.ts'
 import { shared } from '../../platform/base/shared.ts'
+import { OF_QUEUES, type Row } from '../../protocol/display/troubles.ts'
 import type { QueuePage } from '../../services/queues/reads/reads.ts'
 import { byNeed, type JudgedQueue } from '../../services/queues/troubles/list.ts'
 
@@ -26,9 +28,10 @@ export function createSurvey(client: Pick<Client, 'call'>): Survey {
   let last: Reading | undefined
   let troubled = new Map<string, JudgedQueue>()
 
-  /** The servers notice a trouble at different times, above all after a restart. */
+  /** The servers begin to watch a trouble at different times, above all after a restart. */
   const keepOnsets = (view: JudgedQueue): JudgedQueue => {
     for (const trouble of view.troubles) {
+      if (!(OF_QUEUES[trouble.kind] as Row | undefined)?.isWatched) continue
       const { since } =
         troubled.get(view.queue)?.troubles.find(({ kind, job }) => kind === trouble.kind && job === trouble.job) ?? {}
       if (since !== undefined) trouble.since = Math.min(since, trouble.since ?? since)

@@ -2,6 +2,7 @@
  * The answers of the console's `GET /summary` and `GET /logs`, for `compasso top` and the view Servers. This file has
  * only types, and browsers use them too. Rates are per second. Null means unknown, or that there was nothing to measure.
  */
+import type { ProcessTrouble } from '../display/troubles.ts'
 
 /** The median and the 99th percentile, ms. They are estimated from the buckets of a histogram. */
 export type Latency = { p50: number; p99: number }
@@ -9,29 +10,10 @@ export type Latency = { p50: number; p99: number }
 /** A queue whose name ends in `_bytes` is measured in bytes. */
 export type Queue = { name: string; length: number; limit: number }
 
-/** Why a process does not keep up. The last three are for a member that lacks events which another had a second ago. */
-export type Trouble =
-  | 'down'
-  | 'silent'
-  | 'waiting'
-  | 'no_clients'
-  | 'blocking'
-  | 'loading'
-  | 'repairing'
-  | 'disk_full'
-  | 'no_majority'
-  | 'cut_off'
-  | 'stalled'
-  | 'copying'
-  | 'changing_view'
-  | 'slow_disk'
-  | 'busy'
-  | 'late'
-
 export type ProcessSummary = {
   name: string
   role: string
-  trouble: Trouble | null
+  trouble: ProcessTrouble | null
   uptimeSeconds: number | null
   /** 1 is one core. */
   cpu: number | null

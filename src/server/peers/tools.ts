@@ -31,6 +31,7 @@ export type FileService = (data: Data) => Promise<Data | Refusal>
 type FileServices = Record<'file' | 'line' | 'lines' | 'checksums', FileService> & {
   changes(): FileChange[]
   caps?(): CapUse[]
+  idleWorkersOf?(queue: string): string[]
   /** Checks the public files now; see `Guard`. */
   look(limitMs: number): Promise<void> | undefined
   /** Null until the engine runs. */
@@ -53,6 +54,8 @@ export const LOADING = refuse('unavailable', 'this server is still loading its f
 
 /** How long `status` with `look` waits for the check of the files. */
 const LOOK_MS = 500
+/** `status` names the waiting workers of at most this many queues, which the console shows at once. */
+const MAX_QUEUES = 100
 
 /** Answers a request. Never rejects. */
 export async function answerTool(
@@ -101,11 +104,14 @@ async function answer(
     if (data.look === true && !batch) await files.look(LOOK_MS)
     const base = files.storage()?.base()
     const caps = data.caps === true && !batch && files.caps?.()
+    const queues = Array.isArray(data.workers_of) && !batch ? data.workers_of.slice(0, MAX_QUEUES) : null
+    const waitingWorkers = queues?.map((queue) => (typeof queue === 'string' && files.idleWorkersOf?.(queue)) || [])
     return {
       ...tools.status(),
       ...files.disks.status(),
       ...(base && { base }),
       ...(caps && { caps }),
+      ...(waitingWorkers && { waitingWorkers }),
       changes: files.changes(),
     }
   }

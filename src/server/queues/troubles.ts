@@ -50,6 +50,8 @@ export function watchTroubles(
           ({ kind }) =>
             !stale || kind === 'dead_jobs' || kind === 'damaged_jobs' || kind === 'diverged' || kind === 'unconverted',
         )
+        // A worker is listed for a minute after its last job, but one that leaves ready jobs untaken has gone.
+        if (view.troubles.some(({ kind }) => kind === 'no_worker')) view.workers = []
       }
       return page
     },

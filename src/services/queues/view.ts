@@ -59,7 +59,7 @@ export type Trouble = {
     | 'damaged_jobs'
     | 'diverged'
     | 'unconverted'
-  /** When it began, as far as the server has seen, in Unix ms. */
+  /** When it began, in Unix ms. Except for `no_worker` and `dead_jobs`, it may have begun before the server started. */
   since?: number
   /**
    * The first job of an old lease, the untaken job, the parked job in a deadlock, or the first damaged or diverged job.

@@ -76,7 +76,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await client.call('queue.finish', { queue, lease, failed: [{ n, error: text, final: true }] })
     for (const part of ['.queue-job code', '.queue-job li pre', '.queue-jobs code', '.queue-facts'])
       await shows(page, part, shown)
-    await shows(page, '.notice', `behind the dead job ${n}`)
+    await shows(page, '.notice', `Dead job ${n} holds back the jobs with its key`)
     assert.doesNotMatch(await page.locator('body').innerText(), /\u202e/)
   })
 

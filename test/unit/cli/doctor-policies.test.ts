@@ -1,7 +1,7 @@
 /** What `doctor` says of a queue whose policy an upgrade has changed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { START_A_WORKER, warning } from '../../../src/cli/commands/doctor/finding.ts'
+import { warning } from '../../../src/cli/commands/doctor/finding.ts'
 import { exceptRetryQueues, judgeChoices } from '../../../src/cli/commands/doctor/policies.ts'
 
 const LETTERS = { 'x-dead-letter-exchange': 'work' }
@@ -40,7 +40,7 @@ test('the remedy gives the copy of a policy another name, without which the list
 })
 
 test('the remedy for a queue without a worker excepts retry queues only while one has stopped', () => {
-  const noWorker = warning('queues', 'queue later: no worker', START_A_WORKER)
+  const noWorker = warning('queues', 'queue later: no worker', 'start a worker')
   const [excepted] = exceptRetryQueues([noWorker, ...findingsOf({}, LETTERS, RETRIES)])
   assert.match(excepted!.next, /^start a worker, unless it is a retry queue that .* amqp policies lists$/)
   const [unchanged] = exceptRetryQueues([noWorker, ...findingsOf({ 'x-message-ttl': 4000 }, {}, {})])

@@ -4,7 +4,7 @@ import { describeSummary } from '../../../src/cli/commands/top/view.ts'
 import { type Sample, summarise } from '../../../src/console/operate/summary.ts'
 import { createHistogram, observe } from '../../../src/platform/metrics/histogram.ts'
 import type { Readings } from '../../../src/platform/metrics/measure.ts'
-import type { Trouble } from '../../../src/protocol/console/summary.ts'
+import type { ProcessTrouble } from '../../../src/protocol/display/troubles.ts'
 
 const sample = (second: number, ...servers: Readings[]): Sample => ({
   at: second * 1000,
@@ -40,7 +40,7 @@ test('a server that catches up adds no events to the rate of the cluster', () =>
 })
 
 test('a server is behind only if it lacks events that another had at the previous poll; the summary says why', () => {
-  const cases: [Readings, number | null, Trouble | null][] = [
+  const cases: [Readings, number | null, ProcessTrouble | null][] = [
     [{ position: 150 }, 0, null],
     [{ position: 90 }, 10, 'late'],
     [{ position: 90, fsync_seconds: slow }, 10, 'slow_disk'],

@@ -43,13 +43,44 @@ test('a queue lacks a worker until one comes, and has dead jobs until they are g
   const q = watched()
   q.add(2)
   assert.equal(q.pass(300), 'no_worker')
-  assert.deepEqual(q.troubles(), [{ kind: 'no_worker', since: START + LOOK_MS }])
+  assert.deepEqual(q.troubles(), [{ kind: 'no_worker', since: START }])
   const held = q.take(2)
   assert.equal(q.pass(30), '')
   q.finish(held, { error: 'no', final: true })
   assert.equal(q.pass(300), 'dead_jobs')
   q.call('queue.purge', {})
   assert.deepEqual([q.troubles(), q.watch.look(q.bench.state.queues, q.bench.now)], [[], false])
+})
+
+test('a restarted server knows since when jobs are dead, and since when a queue lacks a worker', () => {
+  const q = watched()
+  const afterRestart = () => {
+    const restarted = createWatch(() => false)
+    restarted.look(q.bench.state.queues, q.bench.now)
+    return restarted.troublesOf(q.queue, q.bench.now + LOOK_MS)
+  }
+  q.add(3)
+  const [first, second] = [0, 1].map((): Held => q.call('queue.take', { worker: 'gone' })) as [Held, Held]
+  for (const held of [second, first]) {
+    q.pass(10)
+    q.finish(held, { error: 'no', final: true })
+  }
+  q.pass(600)
+  const expected = [
+    { kind: 'no_worker', since: START + 20_000 },
+    { kind: 'dead_jobs', since: START + 10_000 },
+  ]
+  assert.deepEqual([q.troubles(), afterRestart()], [expected, expected])
+  q.call('queue.drop', { jobs: [second.jobs[0]!.n] })
+  assert.deepEqual(q.troubles(), [{ kind: 'dead_jobs', since: START + 20_000 }])
+})
+
+test('a job that is dead in its lease is dead since the end of that lease', () => {
+  const q = watched({ attempts: 1, lease_ms: 1000 })
+  q.add(1)
+  q.take()
+  q.pass(60)
+  assert.deepEqual(q.troubles(), [{ kind: 'dead_jobs', since: START + 1000 }])
 })
 
 test('a backlog that grows for a minute is a trouble, and a burst is none', () => {

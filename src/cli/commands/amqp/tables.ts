@@ -1,7 +1,7 @@
 /** The tables of `compasso amqp`. */
 import type { AmqpClient, AmqpList, AmqpListName, AmqpReport, AmqpRows } from '../../../protocol/console/amqp.ts'
 import { print, printTable, say } from '../../terminal/output.ts'
-import { spanOf } from '../queues/list.ts'
+import { spanOf } from '../queues/troubles.ts'
 
 type Layout<Row> = { what: string; head: string[]; cells(row: Row): (string | number)[] }
 

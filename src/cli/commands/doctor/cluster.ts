@@ -10,6 +10,7 @@ import type { Config } from '../../../platform/config/config.ts'
 import { AskError } from '../../../platform/net/ask.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
+import { OF_CLUSTER, OF_PROCESSES, TROUBLE_OF_STATE } from '../../../protocol/display/troubles.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { readReason } from '../../../protocol/read-reason.ts'
 import { adviceForDocker, type Process, whyDown } from '../../cluster/down.ts'
@@ -18,11 +19,19 @@ import { usesLogin } from '../../cluster/login.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describeAbsence, gatewayUrl, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { hasNodes, isSingleNode, starterOf } from '../../cluster/starting.ts'
-import { describeStandstill, isServing, lacksMajority, readStatus, type Status, stateOf } from '../../cluster/status.ts'
+import {
+  diagnoseQuorum,
+  diagnoseStandstill,
+  lacksMajority,
+  readStatus,
+  type Status,
+  stateOf,
+} from '../../cluster/status.ts'
 import { Failure, hintFor } from '../../failure.ts'
+import { remedyOf } from '../../terminal/diagnosis.ts'
 import { judgeCaps } from './caps.ts'
 import { checkOwnClock, checkServerClock, offsetOfCluster, type TimedReply } from './clocks.ts'
-import { type Finding, fine, warning, wrong } from './finding.ts'
+import { type Finding, findingOf, fine, warning, wrong } from './finding.ts'
 import { checkQueues } from './queues.ts'
 import { checkRules } from './rules.ts'
 import { checkSchedules } from './schedules.ts'
@@ -137,8 +146,7 @@ async function askServers(
 export function checkServers(status: Status, config?: Config): Finding[] {
   const findings = judgeServers(status, config)
   if (!isSingleNode(config) || status.ref.total > 1 || status.ref.engine === 'log') return findings
-  // No other server has the data, so a single node's server can be neither replaced nor forgotten.
-  const next = "the node's log says what it waits for, such as room on its disk; keep its folder, the only copy"
+  const next = remedyOf({ row: OF_CLUSTER.only_server })
   return findings.map((one) => (one.state !== 'ok' && /^(servers|order)$/.test(one.check) ? { ...one, next } : one))
 }
 
@@ -157,40 +165,25 @@ function judgeServers({ ref, rows, isRefAway }: Status, config?: Config): Findin
   const remedy =
     followsLog || 2 * members > ref.total
       ? `if a server is gone for good, ${replace}`
-      : 'start the other servers with their data'
+      : remedyOf({ row: OF_CLUSTER.no_majority })
   const findings = [
     members === ref.total
       ? fine('servers', counted)
       : warning('servers', counted, `see ${commandName()} status; ${remedy}`),
   ]
-  if (followsLog && members === 0)
-    findings.push(
-      wrong('servers', 'no server reaches the log', 'check LOG_URL, and that most nodes of the log are running'),
-    )
-  if (!followsLog && (ref.view === null || lacksMajority(ref)))
-    findings.push(
-      wrong(
-        'servers',
-        lacksMajority(ref)
-          ? 'no majority of the servers is running, so writes are refused'
-          : 'there is no view yet, so writes are refused; a new or restored cluster waits for all its servers, any other for a majority',
-        `start the missing servers; ${commandName()} status lists them`,
-      ),
-    )
+  if (followsLog && members === 0) findings.push(findingOf('wrong', 'servers', { row: OF_CLUSTER.no_log }))
+  const lack = diagnoseQuorum(ref)
+  if (lack !== null) findings.push(findingOf('wrong', 'servers', lack))
   const uncompacted = rows.map(({ status }) => status?.log?.uncompacted).find(Boolean)
   if (uncompacted !== undefined)
     findings.push(wrong('log', 'it is not compacted, so it keeps erased lines and grows to its quota', uncompacted))
-  const standstill = describeStandstill(rows)
-  if (standstill !== null) {
-    const next = followsLog ? 'check that the servers reach the log' : 'check that the servers run and reach each other'
-    findings.push((standstill.isEverywhere ? wrong : warning)('order', standstill.text, next))
-  }
+  const standstill = diagnoseStandstill(rows)
+  if (standstill !== null) findings.push(findingOf(standstill.isEverywhere ? 'wrong' : 'warning', 'order', standstill))
   for (const row of rows) {
     if (row.status?.refAway === true && isRefAway !== true)
       findings.push(warning(`server ${row.rank}`, 'gets no answer from ref', 'check its REF_URL and its network'))
-    const state = stateOf(row)
-    if (!isServing(row))
-      findings.push(warning(`server ${row.rank}`, `is ${state}`, `${commandName()} status --help explains the states`))
+    const trouble = TROUBLE_OF_STATE[stateOf(row)]
+    if (trouble !== undefined) findings.push(findingOf('warning', `server ${row.rank}`, { row: OF_PROCESSES[trouble] }))
     findings.push(...checkServerClock(row.rank, row.status?.time ?? null))
   }
   return findings

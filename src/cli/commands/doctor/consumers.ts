@@ -4,12 +4,13 @@ import { LISTENER_LIMITS } from '../../../amqp/listener/limits.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import type { AmqpConsumer, AmqpUnroutable } from '../../../protocol/console/amqp.ts'
+import { OF_CLUSTER } from '../../../protocol/display/troubles.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { readReport } from '../../cluster/amqp.ts'
 import { describeClient } from '../amqp/tables.ts'
-import { spanOf } from '../queues/list.ts'
+import { spanOf } from '../queues/troubles.ts'
 import { judgeCaps } from './caps.ts'
-import { type Finding, warning } from './finding.ts'
+import { type Finding, findingOf, warning } from './finding.ts'
 import { judgeChoices } from './policies.ts'
 
 const MOST_NAMED = 5
@@ -54,6 +55,6 @@ export const judgeConsumers = (oldestFirst: readonly AmqpConsumer[]): Finding[] 
     .filter(({ hung }) => hung)
     .map(({ connection, vhost, queue, native, oldest }) => {
       const place = `${quote(queue)}${vhost === '/' ? '' : ` in ${quote(vhost)}`}${native === null ? ' (in memory)' : ''}`
-      const found = `${describeClient(connection)} has had a message of ${place} for ${spanOf(oldest!.ms)} without an ack`
-      return warning('consumers', found, `if it hangs, run ${commandName()} amqp close ${connection.id}`)
+      const values = { client: describeClient(connection), place, time: spanOf(oldest!.ms), connection: connection.id }
+      return findingOf('warning', 'consumers', { row: OF_CLUSTER.hung_consumer, values })
     })

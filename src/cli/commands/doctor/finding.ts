@@ -1,5 +1,8 @@
 /** A finding: the result of one check of `doctor`. */
+
 import { commandName } from '../../../platform/base/installation.ts'
+import type { Diagnosis } from '../../../protocol/display/diagnosis.ts'
+import { foundOf, remedyOf } from '../../terminal/diagnosis.ts'
 
 export type State = 'ok' | 'warning' | 'wrong'
 export type Finding = {
@@ -12,12 +15,6 @@ export type Finding = {
   remedies?: readonly string[]
 }
 
-/** The advice for a disk that fills. */
-export const MAKE_ROOM = `limit the largest channels of ${commandName()} storage with ${commandName()} keep`
-
-/** The advice for a queue whose jobs nobody takes. */
-export const START_A_WORKER = 'start a worker'
-
 export const fine = (check: string, found: string): Finding => ({ check, state: 'ok', found, next: '' })
 export const warning = (check: string, found: string, ...remedies: string[]): Finding => ({
   check,
@@ -27,6 +24,14 @@ export const warning = (check: string, found: string, ...remedies: string[]): Fi
   ...(remedies.length > 1 && { remedies }),
 })
 export const wrong = (check: string, found: string, next: string): Finding => ({ check, state: 'wrong', found, next })
+
+/** A finding from the table of troubles. */
+export const findingOf = (state: 'warning' | 'wrong', check: string, diagnosis: Diagnosis): Finding => ({
+  check,
+  state,
+  found: foundOf(diagnosis),
+  next: remedyOf(diagnosis),
+})
 
 const MOST_NAMED = 10
 

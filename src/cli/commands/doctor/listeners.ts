@@ -1,6 +1,5 @@
 /** The checks of `doctor` that concern the AMQP listeners: their standing, their port and their certificates. */
 
-import { commandName } from '../../../platform/base/installation.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { reachable } from '../../../platform/config/peers.ts'
@@ -8,6 +7,7 @@ import { AskError } from '../../../platform/net/ask.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import { inspectCertificate } from '../../../platform/net/tls-files.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
+import { OF_PROCESSES } from '../../../protocol/display/troubles.ts'
 import { quote } from '../../../protocol/errors.ts'
 import {
   type CertificateState,
@@ -21,6 +21,7 @@ import { tryPort } from '../../../run/launcher/checks.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
 import { usesLogin } from '../../cluster/login.ts'
 import { hasNodes, starterOf } from '../../cluster/starting.ts'
+import { remedyOf } from '../../terminal/diagnosis.ts'
 import { describeListener } from '../status/listeners.ts'
 import { checkConsumers } from './consumers.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
@@ -103,7 +104,7 @@ function standingOf(one: FoundListener, isServed: boolean): Finding {
   if (one.state === 'active' || one.state === 'standby') return fine('listener', found)
   if (one.state === 'unreachable') return wrong('listener', found, 'start that listener or another one')
   if (isServed) return wrong('listener', found, "check that it reaches the brokers, and the active listener's address")
-  return wrong('listener', found, `it needs a cluster that takes writes; see ${commandName()} status`)
+  return wrong('listener', found, remedyOf({ row: OF_PROCESSES.no_clients }))
 }
 
 /** What would keep a listener with this configuration from starting. */

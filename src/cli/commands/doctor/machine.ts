@@ -12,11 +12,13 @@ import { readSpace } from '../../../platform/disk/space.ts'
 import { listenerVariableOf } from '../../../platform/process/open-ports.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { shellWord } from '../../../protocol/display/shell.ts'
+import { OF_CLUSTER } from '../../../protocol/display/troubles.ts'
 import { moveHealthPorts, tryPort } from '../../../run/launcher/checks.ts'
 import { planCluster, portsOf } from '../../../run/launcher/plan.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { hasNodes, isSingleNode } from '../../cluster/starting.ts'
-import { type Finding, fine, MAKE_ROOM, warning, wrong } from './finding.ts'
+import { remedyOf } from '../../terminal/diagnosis.ts'
+import { type Finding, fine, warning, wrong } from './finding.ts'
 
 export function checkNode(version: string = process.versions.node): Finding {
   if (nodeProblem(version) !== null)
@@ -100,10 +102,10 @@ async function checkRights(folder: string, what: string, remedy: string): Promis
 async function checkSpace(folder: string): Promise<Finding[]> {
   const free = Math.floor((await readSpace(folder)).free / MIB)
   const found = free >= 10 * 1024 ? `${Math.floor(free / 1024)} GiB are free` : `${free} MiB are free`
-  if (free < LEAST_MIB)
-    return [wrong('disk', `only ${found}`, `enlarge the disk, free some space outside the data, or ${MAKE_ROOM}`)]
+  const makeRoom = remedyOf({ row: OF_CLUSTER.disk_filling })
+  if (free < LEAST_MIB) return [wrong('disk', `only ${found}`, makeRoom)]
   if (free < COMFORTABLE_MIB)
-    return [warning('disk', `only ${found}`, `a cluster writes about 200 bytes per message; ${MAKE_ROOM}`)]
+    return [warning('disk', `only ${found}`, `a cluster writes about 200 bytes per message; ${makeRoom}`)]
   return [fine('disk', found)]
 }
 

@@ -1,8 +1,11 @@
 /** The check of `doctor` that asks for a decision on each queue whose policy an upgrade has changed. */
+
 import { commandName } from '../../../platform/base/installation.ts'
 import type { AmqpOpenChoice, AmqpOpenChoices } from '../../../protocol/console/amqp.ts'
+import { OF_QUEUES } from '../../../protocol/display/troubles.ts'
+import { remedyOf } from '../../terminal/diagnosis.ts'
 import { acceptCommandOf, describeArguments, describePolicy } from '../amqp/policies.ts'
-import { type Finding, START_A_WORKER, warning } from './finding.ts'
+import { type Finding, warning } from './finding.ts'
 
 const MOST_NAMED = 5
 const START_NO_WORKER = 'If it is a retry queue, start no worker for it.'
@@ -45,10 +48,11 @@ function describeStop(choice: AmqpOpenChoice): string[] {
 export function exceptRetryQueues(findings: readonly Finding[]): Finding[] {
   const warnsOfRetryQueue = findings.some(({ check, found }) => check === 'policies' && found.includes(START_NO_WORKER))
   if (!warnsOfRetryQueue) return [...findings]
-  const remedy = `${START_A_WORKER}, unless it is a retry queue that ${commandName()} amqp policies lists`
+  const usual = remedyOf({ row: OF_QUEUES.no_worker })
+  const remedy = `${usual}, unless it is a retry queue that ${commandName()} amqp policies lists`
   return findings.map((finding) => {
     const { check, state, found, next, remedies = [next] } = finding
     if (check !== 'queues' || state !== 'warning') return finding
-    return warning(check, found, ...remedies.map((one) => one.replace(START_A_WORKER, remedy)))
+    return warning(check, found, ...remedies.map((one) => (one === usual ? remedy : one)))
   })
 }

@@ -5,13 +5,13 @@ import type { Config } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import { describeWrites } from '../../../protocol/discards.ts'
-import { describeForecast } from '../../../protocol/disk.ts'
 import { describeLosses, unacknowledged } from '../../../protocol/losses.ts'
 import { describeJump, type StorageReport } from '../../../protocol/storage-tools.ts'
 import { peerPortsOf, readStatus } from '../../cluster/status.ts'
 import { shownName, typedName } from '../../terminal/queue-names.ts'
+import { diagnoseDisk } from '../status/disks.ts'
 import { showProgress } from '../storage/receipt.ts'
-import { type Finding, fine, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
+import { type Finding, findingOf, fine, firstOf, warning } from './finding.ts'
 
 /** A compaction that is younger is simply being built. */
 const COMPACTION_OVERDUE_MS = 60_000
@@ -30,12 +30,9 @@ export async function checkStorage(config: Config, present: ReadonlySet<string>)
   return storageFindings(reports, Date.now())
 }
 
-function diskFindings({ rank, diskFull, diskExhausted, diskFullInMs }: StorageReport): Finding[] {
-  const [disk, next] = [`the disk of server ${rank}`, `enlarge it, free some space outside the data, or ${MAKE_ROOM}`]
-  if (diskExhausted === false)
-    return [wrong('storage', `${disk} is full, so producers wait`, `let workers finish any backlog; ${next}`)]
-  if (diskFull) return [wrong('storage', `${disk} is full`, next)]
-  return diskFullInMs === undefined ? [] : [warning('storage', `${disk} ${describeForecast(diskFullInMs)}`, next)]
+function diskFindings(report: StorageReport): Finding[] {
+  const diagnosis = diagnoseDisk(report.rank, report)
+  return diagnosis === null ? [] : [findingOf(report.diskFull ? 'wrong' : 'warning', 'storage', diagnosis)]
 }
 
 export function storageFindings(reports: readonly StorageReport[], now: number): Finding[] {

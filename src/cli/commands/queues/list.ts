@@ -4,22 +4,22 @@ import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { inRoughUnit } from '../../../protocol/display/durations.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
-import type { QueueView, Trouble } from '../../../services/queues/view.ts'
+import type { QueueView } from '../../../services/queues/view.ts'
 import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { whyEmpty } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
 import { amqpNames, readableName, shownName } from '../../terminal/queue-names.ts'
 import { showAge } from '../storage/amounts.ts'
+import { describeTrouble, diagnose, spanOf } from './troubles.ts'
 
 const HELP = `
 "delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you
 retry or drop them, or for the time of "queue set --dead-keep".
 Workflows that sleep or wait are "parked"; they count as delayed, and "queue jobs --state parked" lists them.
 "oldest" is how long the next job has waited for a worker, or behind a dead job.
-Queues in trouble come first, and their notes say why and for how long.
+"workers" were seen within a minute. Queues in trouble come first.
 "mail (shop)" is the AMQP queue mail in the virtual host shop; other commands take it as "mail --vhost shop".
 
 Examples:
@@ -66,9 +66,6 @@ export async function readTroubles(client: Client): Promise<{ queues: JudgedQueu
   return { ...list, queues: list.queues as JudgedQueue[] }
 }
 
-export const describeTrouble = ({ kind, since }: Trouble): string =>
-  kind.replace('_', ' ') + (since === undefined ? '' : ` for ${spanOf(Math.max(0, Date.now() - since))}`)
-
 export const readQueue = async (client: Client, name: string): Promise<QueueView | undefined> =>
   (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
 
@@ -82,15 +79,15 @@ export async function requireRightToRead(client: Client, queue: string): Promise
 function rowOf(view: JudgedQueue): (string | number)[] {
   const { queue, channel, waiting, delayed, leased, dead, done, oldest_ms: oldest, workers } = view
   const showsHash = shownName(queue) !== readableName(queue)
+  const diagnoses = diagnose(view)
   const notes = [
-    ...view.troubles.map(describeTrouble),
+    ...diagnoses.filter(({ isReported }) => isReported).map(describeTrouble),
     view.workflow && 'workflows',
     view.paused && 'paused',
     view.serial && 'serial',
     view.parked !== undefined && `${view.parked} parked`,
     view.held_keys !== undefined && `${view.held_keys} held key${view.held_keys === 1 ? '' : 's'}`,
-    view.held_by !== undefined && `held back by dead job ${view.held_by}`,
-    view.untaken_large !== undefined && `large job ${view.untaken_large} needs an up-to-date worker`,
+    ...diagnoses.filter(({ isReported }) => !isReported).map(describeTrouble),
     channel !== queue && `channel ${shownName(channel)}`,
     view.limit > 0 && `limit ${view.limit}`,
     view.rate !== undefined && `rate ${view.rate.max}/${view.rate.per_ms / 1000}s`,
@@ -104,9 +101,4 @@ function rowOf(view: JudgedQueue): (string | number)[] {
   ]
   const age = oldest === 0 ? '' : spanOf(oldest)
   return [shownName(queue), waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]
-}
-
-export function spanOf(ms: number): string {
-  const { amount, unit } = inRoughUnit(ms, ['h', 'min', 's'])
-  return `${Math.floor(amount)} ${unit}`
 }

@@ -1,4 +1,5 @@
 /** What the operator of a single node asks first: how its queues, clients, disk, retention and backups stand. */
+
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
@@ -15,6 +16,7 @@ import { describeForecast } from '../../../protocol/disk.ts'
 import { isLimit } from '../../../protocol/storage.ts'
 import type { StorageReport } from '../../../protocol/storage-tools.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
+import { LISTED_CONSUMERS, withConsumers } from '../../../services/queues/troubles/workers.ts'
 import { readReport } from '../../cluster/amqp.ts'
 import { hasLogin } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
@@ -23,7 +25,6 @@ import { readTroubles } from '../queues/list.ts'
 import { showBytes, showPolicy } from '../storage/amounts.ts'
 
 const LIMIT_MS = 3000
-const LISTED_CONSUMERS = 2000
 
 /** A part is null if the node has not told it in time. */
 export type Overview = {
@@ -41,7 +42,7 @@ export async function readOverview(config: Config, status: Status & { credential
     server && askStorage({ ...server, limitMs: LIMIT_MS }, 'storage', { brief: true }).catch(() => null),
   ])
   return {
-    queues,
+    queues: queues && withConsumers(queues, report),
     connections: report?.connections?.total ?? null,
     consumers: report?.consumers ?? null,
     storage: storage ?? null,
@@ -69,7 +70,8 @@ export function describeQueues(queues: readonly JudgedQueue[]): string {
   )
   const troubled = queues.filter(({ troubles }) => troubles.length > 0).length
   const trouble = troubled === 0 ? '' : `; ${troubled} in trouble, see ${commandName()} queues`
-  return `${sums.join(', ')} in ${count(queues.length, 'queue')}${trouble}`
+  const least = queues.every(({ counted }) => counted) ? '' : 'at least '
+  return `${least}${sums.join(', ')} in ${count(queues.length, 'queue')}${trouble}`
 }
 
 export function describeClients({ queues, connections, consumers }: Overview): string {
@@ -82,7 +84,9 @@ export function describeClients({ queues, connections, consumers }: Overview): s
   const least = consumers !== null && consumers.total > consumers.items.length ? 'at least ' : ''
   const parts = [
     ...(connections === null ? [] : [count(connections, 'AMQP connection')]),
-    ...(queues === null ? [] : [`${least}${count(served.size, 'queue has', 'queues have')} workers or consumers`]),
+    ...(queues === null
+      ? []
+      : [`${least}${count(served.size, 'queue has', 'queues have')} consumers, or workers seen within a minute`]),
   ]
   return parts.join('; ') || 'unknown'
 }

@@ -1,10 +1,12 @@
 /** The status of a single node that serves. Ranks, views and positions tell its operator nothing. */
+
 import type { Config } from '../../../platform/config/config.ts'
 import type { Authority } from '../../../platform/net/ask.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { describeRules } from '../../../protocol/levels.ts'
 import { usesLogin } from '../../cluster/login.ts'
 import type { Status } from '../../cluster/status.ts'
+import { adviseOnQueues } from '../queues/troubles.ts'
 import {
   describeBackups,
   describeClients,
@@ -14,7 +16,10 @@ import {
   readOverview,
 } from './overview.ts'
 import { rulesAmong } from './rules.ts'
+import { adviseOnServers, linesOf } from './troubles.ts'
 
+/** `doctor` names further queues in trouble. */
+const MOST_NAMED = 3
 const UNKNOWN = 'unknown; the node did not say in time'
 
 export async function describeSingleNode(
@@ -32,5 +37,6 @@ export async function describeSingleNode(
     `disk: ${storage === null ? UNKNOWN : describeDisk(storage)}`,
     ...(storage === null ? [] : [`retention: ${describeRetention(storage)}`, `backup: ${describeBackups(storage)}`]),
     ...(rules === null || rules.level >= rules.knows ? [] : [`rules: ${describeRules(rules)}`]),
+    ...[...adviseOnServers(status), ...adviseOnQueues(queues ?? []).slice(0, MOST_NAMED)].flatMap(linesOf),
   ]
 }

@@ -1,4 +1,5 @@
 /** `compasso status`: shows all servers with their state and position. */
+
 import type { Command } from 'commander'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { describeRules } from '../../../protocol/levels.ts'
@@ -6,12 +7,11 @@ import type { RefStatus } from '../../../protocol/status.ts'
 import { readInterval } from '../../arguments/numbers.ts'
 import type { FoundListener } from '../../cluster/listeners.ts'
 import {
-  describeStandstill,
+  diagnoseStandstill,
   furthest,
   isHealthySingleNode,
   isServing,
   isStalled,
-  lacksMajority,
   type Row,
   readStatus,
   type Status,
@@ -23,6 +23,7 @@ import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
 import { describeListeners } from './listeners.ts'
 import { describeRoutes } from './routes.ts'
 import { rulesAmong } from './rules.ts'
+import { adviseOnServers, linesOf } from './troubles.ts'
 import { describeWorkers, readWorkers, type WorkerCounts } from './workers.ts'
 
 type Options = { watch?: number | true; json?: true }
@@ -48,12 +49,11 @@ States:
 
 Lines below the table report the following (with the field in JSON):
   ref is away       ref is down, so the servers were found at their health ports (refAway)
-  no majority       too few servers are running
   rules             the feature level in force, and what an upgrade waits for (rules)
   route             servers that have no direct link, and use the proxy (throughProxy)
   listener          each AMQP listener, except a standby that has died (listeners)
-Further lines count the RPC workers of each service, and security events such as refused keys and failed logins. See
-docs/operate/upgrades.md and docs/operate/security.md.
+Further lines name troubles with their remedies, and count the RPC workers of each service, and the security events
+since each process has started. See docs/operate/upgrades.md and docs/operate/security.md.
 
 States of a listener in JSON:
   active       serves all connections
@@ -125,7 +125,7 @@ function asJson(refUrl: string, seen: Seen): Record<string, unknown> {
     state: stateOf({ ...listed, status }),
     behind: status === null ? null : most - status.position,
   }))
-  const stalled = describeStandstill(rows)?.isEverywhere ?? false
+  const stalled = diagnoseStandstill(rows)?.isEverywhere ?? false
   return {
     ref: seen.refUrl ?? refUrl,
     refAway: isRefAway,
@@ -157,7 +157,8 @@ export const describeStatus = (refUrl: string, seen: Seen): string[] => [
   ...describeAudit(seen.security),
 ]
 
-function describeServers(refUrl: string, { ref, rows, isRefAway }: Status): string[] {
+function describeServers(refUrl: string, seen: Status): string[] {
+  const { ref, rows, isRefAway } = seen
   const most = furthest(rows)
   const cells = rows.map((row) => {
     const { status } = row
@@ -166,18 +167,12 @@ function describeServers(refUrl: string, { ref, rows, isRefAway }: Status): stri
     const view = String(status?.view?.number ?? '-')
     return [row.rank, row.name, status?.origin ?? '-', view, inPlainWords(row), ...known, ...marks]
   })
-  const troubles = [
-    isRefAway &&
-      `ref is away: until it is back, no ${ref.engine === 'log' ? 'server can start' : 'new server can join'}`,
-    lacksMajority(ref) && `no majority: writes wait until ${ref.view?.quorum} of ${ref.total} servers are there`,
-    describeStandstill(rows)?.text,
-  ].filter((line) => typeof line === 'string')
   const rules = rulesAmong(rows)
   const head = `ref ${refUrl}${isRefAway ? ' is away; the servers say' : ''}: ${summary(ref)}`
   return [
     head,
     ...tableOf(HEAD, cells),
-    ...troubles,
+    ...adviseOnServers(seen).flatMap(linesOf),
     ...(rules === null ? [] : [`rules: ${describeRules(rules)}`]),
     ...describeRoutes(rows),
   ]
@@ -186,8 +181,7 @@ function describeServers(refUrl: string, { ref, rows, isRefAway }: Status): stri
 function summary({ view, total, engine, servers }: RefStatus): string {
   const of = `of ${total} servers`
   if (engine === 'log') return `${servers.filter(({ member }) => member).length} ${of} follow the log`
-  if (view === null)
-    return `no view yet; a new or restored cluster waits for all ${total} servers, any other for a majority`
+  if (view === null) return 'no view yet'
   const members = view.members.map(({ rank }) => rank).sort((a, b) => a - b)
   return `view ${view.number}, members ${members.join(', ')} ${of}, quorum ${view.quorum}`
 }

@@ -1,33 +1,17 @@
 /** The screen of `compasso top`. It fits 80 columns, and what is wrong comes first, so that a short terminal shows it. */
+
 import { escapeControls } from '../../../platform/text/controls.ts'
-import type { ProcessSummary, ServerSummary, Summary, Trouble } from '../../../protocol/console/summary.ts'
+import type { ProcessSummary, ServerSummary, Summary } from '../../../protocol/console/summary.ts'
+import { OF_PROCESSES } from '../../../protocol/display/troubles.ts'
+import { nameOf } from '../../terminal/diagnosis.ts'
 
 const COLUMNS = 80
-
-const TROUBLES: Readonly<Record<Trouble, string>> = {
-  down: 'is not running',
-  silent: 'does not answer',
-  waiting: 'waits for the rest of the cluster',
-  no_clients: 'takes no new clients',
-  blocking: 'lets publishers wait',
-  loading: 'reads its files after a start',
-  repairing: 'replaces damaged files',
-  disk_full: 'refuses producers: its disk is full',
-  no_majority: 'refuses writes: it hears no majority',
-  stalled: 'has ordered nothing for 5 s: the order stands still',
-  cut_off: 'refuses writes: it cannot reach the log',
-  copying: 'catches up with the others before it takes requests',
-  changing_view: 'changes to a new view',
-  slow_disk: 'is behind: its disk is slow',
-  busy: 'is behind: it uses a whole core',
-  late: 'is behind: it waits for messages of the others',
-}
 
 export function describeSummary(summary: Summary): string[] {
   const { view, coordinator, requests, failures, events, latency, services, servers } = summary
   const others = summary.others.filter(({ role }) => role !== 'client')
   const troubles = [...servers, ...others].flatMap(({ name, trouble }) =>
-    trouble === null ? [] : [`! ${name} ${TROUBLES[trouble]}`],
+    trouble === null ? [] : [`! ${name} ${nameOf({ row: OF_PROCESSES[trouble] })}`],
   )
   const otherRows = columns([['process', ...LOAD_HEAD], ...others.map((process) => [process.name, ...loadOf(process)])])
   const connections = ['connections', ...others.map(connectionsOf)]

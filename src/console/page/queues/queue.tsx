@@ -88,7 +88,7 @@ function purgeOf(queue: SeenQueue): Action {
 }
 
 function HoldUps({ queue }: { queue: SeenQueue }) {
-  const { paused, limited_by: limit, held_by: holder, parked, held_keys: heldKeys } = queue
+  const { paused, limited_by: limit, parked, held_keys: heldKeys } = queue
   return (
     <>
       {paused && (
@@ -121,12 +121,6 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
       {heldKeys !== undefined && (
         <p class="notice faint">
           {t('Keys held by a postponement:', 'Chaves retidas por uma postergação:')} {number(heldKeys)}.
-        </p>
-      )}
-      {holder !== undefined && (
-        <p class="notice warn">
-          {t('Other jobs wait behind the dead job', 'Outras tarefas esperam atrás da tarefa morta')}{' '}
-          <a href={linkWithin('queues', queue.queue, holder)}>{holder}</a>.
         </p>
       )}
     </>

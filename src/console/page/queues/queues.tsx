@@ -11,7 +11,7 @@ import { type QueueOverview, readQueues, type SeenQueue } from './list.ts'
 import { Queue } from './queue.tsx'
 import { Schedules } from './schedules.tsx'
 import { rangeMs, Trends } from './trends.tsx'
-import { lastedFor, troubleHeadline, troubleNamed } from './troubles.tsx'
+import { blockerNamed, troubleHeadline, troublesNamed } from './troubles.tsx'
 import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, parkedNamed, statesNamed, toneOf } from './words.ts'
 
 const MAX_WORKERS = 3
@@ -133,9 +133,7 @@ function Name({ queue, now }: { queue: SeenQueue; now: number }) {
   return (
     <>
       <a href={linkToQueue(queue.queue)}>{shownName(queue.queue)}</a>
-      {queue.troubles.length > 0 && (
-        <small class="bad"> {queue.troubles.map((one) => troubleNamed(one) + lastedFor(one, now)).join(', ')}</small>
-      )}
+      {queue.troubles.length > 0 && <small class="bad"> {troublesNamed(queue, now)}</small>}
       {remark !== undefined && <small class={tone}> {remark}</small>}
     </>
   )
@@ -144,7 +142,8 @@ function Name({ queue, now }: { queue: SeenQueue; now: number }) {
 /** Why no job of a queue moves. */
 function remarkOn(queue: SeenQueue): [tone: string, text: string] | null {
   if (queue.paused) return ['warn', t('paused', 'pausada')]
-  if (queue.held_by !== undefined) return ['warn', t('blocked by a dead job', 'bloqueada por uma tarefa morta')]
+  const blocker = blockerNamed(queue)
+  if (blocker !== undefined) return ['warn', blocker]
   if (queue.limited_by === 'rate') return ['faint', t('at its rate', 'no limite da taxa')]
   if (queue.limited_by === 'concurrency') return ['faint', t('at its concurrency', 'no limite da concorrência')]
   if (queue.failing && queue.troubles.length === 0) return ['warn', t('failing', 'falhando')]

@@ -1,8 +1,11 @@
 /** The schedules of one queue's channel, or all of them, with their next times. */
+
 import { useState } from 'preact/hooks'
+import { diagnoseSchedule } from '../../../protocol/display/diagnosis.ts'
+import { shellOption } from '../../../protocol/display/shell.ts'
 import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
-import type { Problem } from '../../../services/queues/schedules/problems.ts'
 import { call } from '../api.ts'
+import { nameOf, Remedy } from '../diagnosis.tsx'
 import { Search } from '../parts.tsx'
 import { linkToQueue, shownName } from '../queue-names.ts'
 import { type Answer, Status, useReading } from '../reading.tsx'
@@ -17,19 +20,6 @@ const PAGE = 10
 /** The length of a name. */
 const LONGEST_SEARCH = 64
 const PREVIEW_LENGTH = 200
-
-const IN_PORTUGUESE: Record<Problem['reason'], string> = {
-  no_right: 'está parado, porque a sua chave ou o seu usuário não existe mais ou perdeu o direito de enviar',
-  unreadable: 'um servidor não consegue calcular os seus horários, e o deixa para os que conseguem',
-  clock: 'os relógios voltaram, e ele já usou horários que ainda estão por vir',
-  no_queue: 'o seu canal não tem fila, então nenhuma tarefa é executada',
-  dead_job: 'uma tarefa morta retém as suas tarefas',
-  overlap: 'espera o fim da sua última tarefa',
-  dedupe: 'espera, porque uma tarefa ainda usa o nome (dedupe) das suas tarefas',
-  backlog: 'as suas tarefas se acumulam na fila',
-  late: 'o seu horário passou, e a maioria dos servidores ainda não o disparou',
-  ambiguous: 'a sua expressão ou o seu fuso horário é ambíguo',
-}
 
 type Schedule = ScheduleView & { payload: string }
 
@@ -91,14 +81,15 @@ export function Schedules({ queue: only }: { queue?: SeenQueue }) {
           ]}
         />
       )}
-      {schedules.map(
-        (one) =>
-          one.problem && (
-            <p key={idOf(one)} class="warn">
-              {labelOf(one)}: {t(one.problem.description, IN_PORTUGUESE[one.problem.reason] ?? one.problem.description)}
-            </p>
-          ),
-      )}
+      {schedules.map((one) => {
+        if (one.problem === undefined) return null
+        const diagnosis = diagnoseSchedule(one, one.problem, shellOption('--channel', one.channel))
+        return (
+          <p key={idOf(one)} class="warn">
+            {labelOf(one)}: {nameOf(diagnosis)} <Remedy of={diagnosis} />
+          </p>
+        )
+      })}
       {reading.value !== null && schedules.length === 0 && <p class="lead">{t('None here.', 'Nenhum aqui.')}</p>}
       <Pager trail={trail} next={next} onChange={(changed) => setPlace({ search, trail: changed })} />
     </section>

@@ -1,28 +1,41 @@
-/** Says which queues are in trouble, why, and since when. */
-import type { Trouble } from '../../../services/queues/view.ts'
+/** Says which queues are in trouble, why, since when, and what helps. */
+import { diagnoseQueue, type QueueDiagnosis } from '../../../protocol/display/diagnosis.ts'
+import { shellArguments, shellOption } from '../../../protocol/display/shell.ts'
+import type { NamedQueue } from '../../queues/types.ts'
+import { foundOf, nameOf, Remedy } from '../diagnosis.tsx'
 import { linkToQueue, shownName } from '../queue-names.ts'
 import { linkTo, linkWithin } from '../route.ts'
 import { ageOf, list, number, t, timeOf } from '../words.ts'
 import type { QueueOverview, SeenQueue } from './list.ts'
 
-export function troubleNamed({ kind }: Trouble): string {
-  const names: Record<Trouble['kind'], string> = {
-    no_worker: t('no worker', 'sem worker'),
-    untaken_job: t('untaken job', 'tarefa ignorada'),
-    no_progress: t('no progress', 'sem progresso'),
-    deadlock: t('deadlock', 'impasse'),
-    old_lease: t('old lease', 'reserva antiga'),
-    growing_backlog: t('growing backlog', 'acúmulo crescente'),
-    dead_jobs: t('dead jobs', 'tarefas mortas'),
-    damaged_jobs: t('damaged jobs', 'tarefas danificadas'),
-    diverged: t('diverged workflows', 'workflows divergentes'),
-    unconverted: t('unconverted', 'não convertida'),
-  }
-  return names[kind] ?? kind
+function diagnose(view: NamedQueue): QueueDiagnosis[] {
+  const { name, vhost } = view.amqp ?? { name: view.queue }
+  const inVhost = vhost === undefined ? '' : shellOption('--vhost', vhost)
+  return diagnoseQueue(view, {
+    name: shownName(view.queue),
+    typed: (names, ...options) => shellArguments([name, ...names], inVhost, ...options),
+  })
 }
 
-export const lastedFor = ({ since }: Trouble, now: number): string =>
-  since === undefined ? '' : ` ${t('for', 'há')}\u00a0${ageOf(Math.max(0, now - since))}`
+const reportedOf = (view: NamedQueue): QueueDiagnosis[] => diagnose(view).filter(({ isReported }) => isReported)
+
+function lastedFor({ since, row }: QueueDiagnosis, now: number): string {
+  if (since === undefined) return ''
+  const words = row.isWatched ? t('for at least', 'há pelo menos') : t('for', 'há')
+  return ` ${words}\u00a0${ageOf(Math.max(0, now - since))}`
+}
+
+/** The names and ages of a queue's troubles. */
+export const troublesNamed = (view: NamedQueue, now: number): string =>
+  reportedOf(view)
+    .map((one) => nameOf(one) + lastedFor(one, now))
+    .join(', ')
+
+/** Names the dead or large job for which the others wait, if there is one. */
+export const blockerNamed = (view: NamedQueue): string | undefined =>
+  diagnose(view)
+    .filter(({ isReported }) => !isReported)
+    .map(nameOf)[0]
 
 const restOf = ({ worst, counts: { troubled } }: QueueOverview): string[] =>
   troubled > worst.length
@@ -40,9 +53,9 @@ export function WorstQueues({ overview }: { overview: QueueOverview }) {
   return (
     <p class="notice bad now-troubles row">
       <b>{t('Queues in trouble:', 'Filas com problemas:')}</b>
-      {overview.worst.map(({ queue, troubles }) => (
-        <span key={queue}>
-          <a href={linkToQueue(queue)}>{shownName(queue)}</a> ({troubles.map(troubleNamed).join(', ')})
+      {overview.worst.map((view) => (
+        <span key={view.queue}>
+          <a href={linkToQueue(view.queue)}>{shownName(view.queue)}</a> ({reportedOf(view).map(nameOf).join(', ')})
         </span>
       ))}
       {restOf(overview).map((rest) => (
@@ -54,47 +67,15 @@ export function WorstQueues({ overview }: { overview: QueueOverview }) {
   )
 }
 
-function explain({ kind }: Trouble, { dead }: SeenQueue): string {
-  const sentences: Record<Trouble['kind'], string> = {
-    no_worker: t('Nobody works on this queue.', 'Ninguém trabalha nesta fila.'),
-    untaken_job: t('Idle workers leave a ready job untaken.', 'Workers ociosos deixam de pegar uma tarefa pronta.'),
-    no_progress: t('Workers take jobs, but finish none.', 'Os workers pegam tarefas, mas não concluem nenhuma.'),
-    deadlock: t('A job waits for a step that waits behind it.', 'Uma tarefa espera uma etapa que está atrás dela.'),
-    old_lease: t('A worker has leased a job for unusually long.', 'Um worker retém uma tarefa por tempo incomum.'),
-    growing_backlog: t(
-      'Jobs arrive faster than they are done.',
-      'As tarefas chegam mais rápido do que são concluídas.',
-    ),
-    damaged_jobs: t(
-      'Damage to a file has destroyed the messages of some dead jobs. They can only be dropped.',
-      'Um dano em um arquivo destruiu as mensagens de algumas tarefas mortas. Elas só podem ser descartadas.',
-    ),
-    diverged: t(
-      'The code of some workflows no longer follows their recorded path. Deploy code that does: they are tried again by themselves. Retry those that have stopped at a value that cannot be stored, and drop those whose values were erased or lost.',
-      'O código de alguns workflows não segue mais o caminho registrado. Implante um código que o siga: eles são tentados de novo sozinhos. Repita os que pararam em um valor que não pode ser guardado e descarte aqueles cujos valores foram apagados ou perdidos.',
-    ),
-    unconverted: t(
-      'Its jobs with steps or waits go on only as workflows. Stop its workers, run compasso queue convert, and start them with client.workflow. Do not convert a queue whose jobs compasso work runs.',
-      'Suas tarefas com etapas ou esperas só continuam como workflows. Pare os workers, execute compasso queue convert e inicie-os com client.workflow. Não converta uma fila cujas tarefas são executadas por compasso work.',
-    ),
-    dead_jobs:
-      dead === 1
-        ? t('A job is dead.', 'Uma tarefa está morta.')
-        : t(`${number(dead)} jobs are dead.`, `${number(dead)} tarefas estão mortas.`),
-  }
-  return sentences[kind] ?? kind
-}
-
 /** On a phone, the jobs are below the first screen. */
 const revealJobs = (): void => document.querySelector('.queue-states')?.scrollIntoView()
 
 export function Troubles({ queue, now }: { queue: SeenQueue; now: number }) {
-  const large = queue.untaken_large
   return (
     <>
-      {queue.troubles.map((trouble) => (
-        <p key={trouble.kind} class="notice bad">
-          {explain(trouble, queue)}{' '}
+      {diagnose(queue).map((trouble) => (
+        <p key={trouble.kind} class={trouble.isReported ? 'notice bad' : 'notice warn'}>
+          {foundOf(trouble)}{' '}
           {trouble.since !== undefined &&
             `${t('Since', 'Desde')} ${timeOf(trouble.since)},${lastedFor(trouble, now)}. `}
           {trouble.job !== undefined && (
@@ -107,12 +88,7 @@ export function Troubles({ queue, now }: { queue: SeenQueue; now: number }) {
               {t('See the errors', 'Ver os erros')}
             </a>
           )}
-          {trouble.kind === 'no_worker' &&
-            large !== undefined &&
-            t(
-              `Job ${large} is large, and needs an up-to-date worker.`,
-              `A tarefa ${large} é grande e precisa de um worker atualizado.`,
-            )}
+          {trouble.hasRemedy && <Remedy of={trouble} />}
         </p>
       ))}
     </>

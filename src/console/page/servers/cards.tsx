@@ -1,5 +1,8 @@
 /** One card for each process: its state, its figures, and how full its buffers are. */
+
 import type { ListenerSummary, ProcessSummary, Queue, ServerSummary } from '../../../protocol/console/summary.ts'
+import { OF_PROCESSES } from '../../../protocol/display/troubles.ts'
+import { Remedy } from '../diagnosis.tsx'
 import { type Fact, Facts } from '../parts.tsx'
 import { ageOf, processNamed, t } from '../words.ts'
 import { bytes, figure, labelNamed, latencies, percent, toneOf, troubleNamed, whole } from './words.ts'
@@ -56,6 +59,7 @@ export function ProcessCard({ process, facts = [], remark }: CardProps) {
           ? `${t('running for', 'ativo há')} ${ageOf((uptimeSeconds ?? 0) * 1000)}`
           : troubleNamed(trouble)}
       </p>
+      {trouble !== null && <Remedy of={{ row: OF_PROCESSES[trouble] }} />}
       {uptimeSeconds === null ? (
         <p class="tacet">{t('no figures until it answers', 'sem números até que responda')}</p>
       ) : (

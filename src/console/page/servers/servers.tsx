@@ -1,7 +1,10 @@
 /** The page Servers: how much the cluster does, how fast, and who is behind and why. */
+
 import { useState } from 'preact/hooks'
 import type { Summary } from '../../../protocol/console/summary.ts'
+import { OF_CLUSTER } from '../../../protocol/display/troubles.ts'
 import { request } from '../api.ts'
+import { nameOf } from '../diagnosis.tsx'
 import { connection } from '../live.ts'
 import { usePoll } from '../poll.ts'
 import { TREND_MS, Trend } from '../trend.tsx'
@@ -70,9 +73,9 @@ function headlineOf({ servers, others }: Summary): string {
   if (troubled.length === 0) return t('All servers are keeping up', 'Todos os servidores estão em dia')
   const isStalled = servers.every(({ trouble }) => trouble !== null)
   if (isStalled && servers.some(({ trouble }) => trouble === 'no_majority'))
-    return t('No majority: writes wait', 'Sem maioria: as escritas esperam')
+    return capitalised(nameOf({ row: OF_CLUSTER.no_majority }))
   if (isStalled && servers.some(({ trouble }) => trouble === 'stalled'))
-    return t('The order stands still', 'A ordem está parada')
+    return capitalised(nameOf({ row: OF_CLUSTER.standstill }))
   // The lesser troubles usually follow from the grave ones.
   const grave = troubled.filter(({ trouble }) => toneOf(trouble) === 'bad')
   const named = grave.length > 0 ? grave : troubled

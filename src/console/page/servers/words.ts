@@ -1,5 +1,8 @@
 /** The words and units of the page Servers. A value that is not known is a dash. */
-import type { Latency, Trouble } from '../../../protocol/console/summary.ts'
+
+import type { Latency } from '../../../protocol/console/summary.ts'
+import { OF_PROCESSES, type ProcessTrouble } from '../../../protocol/display/troubles.ts'
+import { nameOf } from '../diagnosis.tsx'
 import { duration, number, t } from '../words.ts'
 
 const orDash =
@@ -23,28 +26,9 @@ export const bytes = orDash((count: number) => {
 })
 
 /** Completes a sentence that begins with the name of a process. */
-export function troubleNamed(trouble: Trouble): string {
-  return {
-    down: t('is down', 'está fora do ar'),
-    silent: t('does not answer', 'não responde'),
-    waiting: t('waits for the rest of the cluster', 'espera pelo resto do cluster'),
-    no_clients: t('takes no new clients', 'não aceita novos clientes'),
-    blocking: t('lets publishers wait', 'faz os publicadores esperarem'),
-    loading: t('is reading its files', 'está lendo seus arquivos'),
-    repairing: t('is replacing damaged files', 'está substituindo arquivos danificados'),
-    disk_full: t('refuses producers: its disk is full', 'recusa produtores: o disco está cheio'),
-    no_majority: t('refuses writes: it hears no majority', 'recusa escritas: não ouve a maioria'),
-    cut_off: t('refuses writes: it cannot reach the log', 'recusa escritas: não alcança o log'),
-    stalled: t('waits: the order stands still', 'espera: a ordem está parada'),
-    copying: t('is catching up with the others', 'está alcançando os outros'),
-    changing_view: t('is changing to a new view', 'está mudando para uma nova visão'),
-    slow_disk: t('is behind: its disk is slow', 'está atrasado: o disco está lento'),
-    busy: t('is behind: it uses a whole core', 'está atrasado: usa um núcleo inteiro'),
-    late: t('is behind: it waits for messages', 'está atrasado: espera por mensagens'),
-  }[trouble]
-}
+export const troubleNamed = (trouble: ProcessTrouble): string => nameOf({ row: OF_PROCESSES[trouble] })
 
-export function toneOf(trouble: Trouble | null): string {
+export function toneOf(trouble: ProcessTrouble | null): string {
   if (trouble === null) return 'good'
   return ['down', 'silent', 'disk_full', 'no_majority', 'cut_off', 'stalled'].includes(trouble) ? 'bad' : 'warn'
 }

@@ -64,8 +64,7 @@ export type QueuePage = {
  * `parked` and `diverged` count those of the `delayed` jobs that are [workflows](workflows.md#rules) in these states.
  *
  * `workers` lists up to 32 workers that were active in the last minute, or within `lease_ms` if that is longer.
- * With `details`, it also has those that wait for a job at the server that answers. The
- * workers of an idle queue write nothing, so they are not listed.
+ * With `details`, it also has those that wait for a job at the server that answers, and is empty during `no_worker`.
  *
  * With `details`, a queue has its `oldest_lease`. If jobs are ready, `limited_by` names the setting that blocks them.
  * If no setting does and there is no lease, `untaken_ms` is the time for which no worker has asked for them.

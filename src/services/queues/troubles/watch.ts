@@ -5,7 +5,8 @@
  * long enough.
  *
  * Each server watches by itself. No event or snapshot has its observations, so after a restart it counts from its first
- * one. All times are in ms, by the clock on which the servers agree.
+ * one. Only `no_worker` and `dead_jobs` are dated by the state. All times are in ms, by the clock on which the servers
+ * agree.
  *
  * - `no_worker`: jobs could run, but for 5 s no worker has been active.
  * - `untaken_job`: workers have capacity, but have left the same next job for a minute.
@@ -27,6 +28,7 @@ import { countWaiting, needsConversion } from '../request-hooks.ts'
 import { BLOCKED, type Lease, type Queue, type Queues } from '../types.ts'
 import { freeSince, type Trouble, viewQueue } from '../view.ts'
 import { createDeadlockWatch } from './deadlocks.ts'
+import { firstDeathIn } from './deaths.ts'
 import { lastDeclinedAt } from './declined.ts'
 import { LASTING_MS, UNTAKEN_MS } from './list.ts'
 
@@ -59,9 +61,9 @@ type QueueObservation = {
   parks: number
   failed: number
   failedAt: number
-  /** Since when the queue has had dead jobs at every observation, or NEVER. */
-  deadAt: number
-  /** Likewise, since when jobs have been ready while no worker was active. */
+  /** When a worker without a name was last seen at work. The state has that time only for the others. */
+  workedAt: number
+  /** Since when jobs have been ready at every observation while no worker was active, or NEVER. */
   untakenAt: number
   /** Likewise, since when no job has been closed or has reported progress, although the queue has workers. */
   stalledAt: number
@@ -186,7 +188,7 @@ export function createWatch(
     // The time since which a condition has been true without a break, or NEVER.
     const onset = (isTrue: boolean, since: number): number => (isTrue ? Math.min(since, now) : NEVER)
 
-    seen.deadAt = onset((view ?? queue).dead > 0, seen.deadAt)
+    if ((hasClosed || hasFailed) && Math.max(...queue.workers.values()) < seen.at) seen.workedAt = now
     seen.untakenAt = onset(needsWorker && !isLeased && !hasClosed && !hasFailed && !hasParked, seen.untakenAt)
     // `workers` has the times at which workers were last heard. Any sign of a worker restarts the count.
     if (seen.untakenAt < NEVER) seen.untakenAt = Math.max(seen.untakenAt, ...queue.workers.values())
@@ -212,7 +214,7 @@ export function createWatch(
     troublesOf(queue, now) {
       if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return []
       watched.add(queue)
-      const { deadAt, untakenAt, stalledAt, passedOver, rise, silent, silences } = observeQueue(queue, now)
+      const { workedAt, untakenAt, stalledAt, passedOver, rise, silent, silences } = observeQueue(queue, now)
       // Jobs may be slow by design: allow the queue's time limit, or twice the shorter of the last two silences.
       const toleratedMs = Math.max(LASTING_MS, queue.settings.timeout_ms ?? 0, 2 * Math.min(...silences))
       const silentAt = silent === undefined ? NEVER : leaseObservations.get(silent)!.aliveAt
@@ -220,7 +222,10 @@ export function createWatch(
       const cycle = deadlocks.findingIn(queue, now)
       if (cycle !== undefined && now - cycle.since >= DEADLOCK_MS)
         troubles.push({ kind: 'deadlock', since: cycle.since, job: cycle.job })
-      if (now - untakenAt >= UNTAKEN_MS) troubles.push({ kind: 'no_worker', since: untakenAt })
+      if (now - untakenAt >= UNTAKEN_MS) {
+        const unservedAt = Math.max(freeSince(queue), workedAt, ...queue.workers.values())
+        troubles.push({ kind: 'no_worker', since: Math.min(untakenAt, unservedAt) })
+      }
       if (passedOver?.hasLasted) troubles.push({ kind: 'untaken_job', since: passedOver.since, job: passedOver.job })
       if (now - stalledAt >= toleratedMs) troubles.push({ kind: 'no_progress', since: stalledAt })
       if (now - silentAt >= toleratedMs)
@@ -230,6 +235,7 @@ export function createWatch(
       if (damaged !== undefined) troubles.push({ kind: 'damaged_jobs', job: damaged })
       const diverged = queue.waits?.records?.diverged.first?.[0]
       if (diverged !== undefined) troubles.push({ kind: 'diverged', job: diverged })
+      const deadAt = firstDeathIn(queue, now)
       if (deadAt < NEVER) troubles.push({ kind: 'dead_jobs', since: deadAt })
       return troubles
     },
@@ -270,13 +276,17 @@ function countOfHeldKeys(queue: Queue, now: number): number {
   return count
 }
 
-const firstObservation = ({ done, dropped, failed }: Queue, waiting: number, now: number): QueueObservation => ({
+const firstObservation = (
+  { done, dropped, failed, workers }: Queue,
+  waiting: number,
+  now: number,
+): QueueObservation => ({
   at: now,
   closed: done + dropped,
   parks: 0,
   failed,
   failedAt: 0,
-  deadAt: NEVER,
+  workedAt: workers.size === 0 && done + failed > 0 ? now : 0,
   untakenAt: NEVER,
   stalledAt: NEVER,
   passedOver: undefined,

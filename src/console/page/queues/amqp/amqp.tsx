@@ -1,6 +1,9 @@
 /** The page AMQP. `#amqp/consumers` shows more of one list, and `#amqp/consumers/emails` only that of a queue. */
+
 import { Fragment, type VNode } from 'preact'
-import type { AmqpAbsence, AmqpReport } from '../../../../protocol/console/amqp.ts'
+import type { AmqpAbsence, AmqpConsumer, AmqpReport } from '../../../../protocol/console/amqp.ts'
+import { OF_CLUSTER } from '../../../../protocol/display/troubles.ts'
+import { Remedy, nameOf as troubleNamed } from '../../diagnosis.tsx'
 import { Facts, Search } from '../../parts.tsx'
 import { shownName } from '../../queue-names.ts'
 import { Status } from '../../reading.tsx'
@@ -38,14 +41,7 @@ export function Amqp(): VNode {
         />
       )}
       <Status of={reading} />
-      {first?.hung && (
-        <p class="notice bad">
-          {t(
-            `${nameOf(first.connection)} has had a message of ${first.queue} for ${ageOf(first.oldest!.ms)} without an ack.`,
-            `${nameOf(first.connection)} segura uma mensagem de ${first.queue} há ${ageOf(first.oldest!.ms)} sem ack.`,
-          )}
-        </p>
-      )}
+      {first?.hung && <Hung consumer={first} />}
       {dialogue}
       {report !== null &&
         names.map((name) => (
@@ -55,6 +51,16 @@ export function Amqp(): VNode {
           </Fragment>
         ))}
     </div>
+  )
+}
+
+function Hung({ consumer: { connection, queue, oldest } }: { consumer: AmqpConsumer }): VNode {
+  const values = { client: nameOf(connection), place: queue, time: ageOf(oldest!.ms), connection: connection.id }
+  const diagnosis = { row: OF_CLUSTER.hung_consumer, values }
+  return (
+    <p class="notice bad">
+      {troubleNamed(diagnosis)}. <Remedy of={diagnosis} />
+    </p>
   )
 }
 

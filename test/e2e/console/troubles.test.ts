@@ -1,0 +1,106 @@
+/** The console, `doctor` and `status` say the same of a trouble, and what they say of workers and ages is true. */
+import assert from 'node:assert/strict'
+import { after, before, describe, test } from 'node:test'
+import amqp from 'amqplib'
+import type { Browser, Page } from 'playwright-core'
+import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
+import { connect, type FullClient } from '../../../src/client/client.ts'
+import { assertAccessible, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { type Nodes, planNodes, type TestNode } from '../../support/cluster/nodes.ts'
+import { waitFor } from '../../support/wait.ts'
+
+/** The page begins a remedy with a capital, and the path of the command depends on the folder of the process. */
+const plain = (text: string): string => text.toLowerCase().replace(/\S*compasso /g, 'compasso ')
+
+const rowOf = (page: Page, queue: string) => page.locator('.queue-list tr', { hasText: queue })
+
+describe('troubles and workers', { skip: hasNoBrowser() }, () => {
+  let planned: Nodes
+  let node: TestNode
+  let browser: Browser
+  let client: FullClient
+  const run = async (...words: string[]): Promise<string> => (await compasso(words, node.env)).out
+  before(async () => {
+    planned = await planNodes(1)
+    node = planned.nodes[0]!
+    browser = await startBrowser()
+    await planned.start()
+    client = connect({ broker: node.broker })
+    for (const queue of ['mail', 'old bills']) {
+      await client.queue(queue).set()
+      await client.queue(queue).add(1)
+    }
+    const { lease, jobs } = await client.call('queue.take', { queue: 'old bills', wait_ms: 5000 })
+    const failed = jobs.map(({ n }) => ({ n, error: 'no such card', final: true }))
+    await client.call('queue.finish', { queue: 'old bills', lease: lease!, failed })
+  })
+  after(async () => {
+    await browser?.close()
+    await client?.close(0)
+    await planned?.remove()
+  })
+
+  test('the page gives the remedy of doctor and status, and its command works as it is shown', async (t) => {
+    const page = await openConsole(t, browser, node, 'queues/mail')
+    await shows(page, '.notice', 'Nobody works on this queue')
+    const { findings } = JSON.parse(await run('doctor', '--json')) as { findings: Finding[] }
+    const status = await run('status')
+    for (const queue of ['mail', 'old bills']) {
+      const { next } = findings.find(({ found }) => found.startsWith(`queue ${queue}:`))!
+      await page.goto(`${node.http}/#queues/${queue}`)
+      await shows(page, 'h1', queue)
+      const notice = await page.locator('.queues .notice.bad').innerText()
+      assert.ok(plain(notice).includes(plain(next)), `${notice} lacks ${next}`)
+      assert.ok(status.includes(next), `${status} lacks ${next}`)
+    }
+    assert.match(await page.locator('.queues .notice code').innerText(), /compasso\S* queue dead 'old bills'$/)
+    assert.match(await run('queue', 'dead', 'old bills'), /no such card/)
+    await assertAccessible(page)
+    await page.getByRole('button', { name: 'Português' }).click()
+    await shows(page, '.notice', /Uma tarefa está morta.*Repita ou descarte/)
+  })
+
+  test('a restart does not change since when a queue is in trouble', async (t) => {
+    const page = await openConsole(t, browser, node, 'queues')
+    const sinceIn = async (queue: string): Promise<string> => {
+      await page.goto('about:blank')
+      await page.goto(`${node.http}/#queues/${queue}`)
+      return /Since [^,]+/.exec(await page.locator('.notice', { hasText: 'Since' }).innerText())![0]
+    }
+    const earlier = [await sinceIn('mail'), await sinceIn('old bills')]
+    await node.end()
+    await planned.start()
+    assert.deepEqual([await sinceIn('mail'), await sinceIn('old bills')], earlier)
+  })
+
+  test('an AMQP consumer counts while it waits, and not after it has gone', async (t) => {
+    const connection = await amqp.connect(node.amqp)
+    t.after(() => connection.close())
+    const channel = await connection.createChannel()
+    for (const queue of ['awaited', 'abandoned']) await channel.assertQueue(queue)
+    await channel.consume('awaited', () => {})
+    const got = Promise.withResolvers<unknown>()
+    const { consumerTag } = await channel.consume('abandoned', got.resolve, { noAck: true })
+    channel.sendToQueue('abandoned', Buffer.from('one'))
+    await got.promise
+    await channel.cancel(consumerTag)
+    await waitFor(async () => (await client.call('queues', { queue: 'abandoned' })).queues[0]!.done === 1, 'the ack')
+    assert.match(await run('doctor'), /1 AMQP connection; 1 queue has /)
+    const page = await openConsole(t, browser, node, 'queues')
+    await rowOf(page, 'abandoned idle').waitFor()
+    await rowOf(page, 'awaited').filter({ hasNotText: 'idle' }).waitFor()
+  })
+
+  test('a worker that waits at another node is listed', async (t) => {
+    const { nodes, start, remove } = await planNodes(2)
+    t.after(remove)
+    await start()
+    const remote = connect({ broker: nodes[1]!.broker })
+    t.after(() => remote.close(0))
+    await remote.queue('quiet').set()
+    for (const name of ['first', 'second']) remote.queue('quiet').work({ name }, () => {})
+    const page = await openConsole(t, browser, nodes[0]!, 'queues')
+    await shows(page, '.queue-list tr', /quiet.*first and second/)
+  })
+})
