@@ -12,6 +12,8 @@ const STEP = 200
 const GUARD = 5554
 /** Browsers and `fetch` refuse to connect to this port, which the console would get at the offset 2000. */
 const BLOCKED_HTTP_PORT = 10_080
+/** The folders of nodes in test/vectors remember these. Such a node would take a test's node there for its old peer. */
+export const OFFSETS_OF_FIXTURES = [2600, 3000, 3200, 7200, 8000, 8400, 10_400, 11_800, 13_200, 15_600, 16_600, 19_400]
 
 /** Returns a PORT_OFFSET at which every port of such a cluster is free. It stays reserved until this process ends. */
 export async function freeOffset(env: Record<string, string>, below = HIGHEST_OFFSET): Promise<number> {
@@ -21,7 +23,7 @@ export async function freeOffset(env: Record<string, string>, below = HIGHEST_OF
     const offset = randomInt(1, Math.floor(below / STEP)) * STEP
     const variables = { ...env, PORT_OFFSET: String(offset) }
     const config = loadConfig(variables)
-    if (config.httpPort === BLOCKED_HTTP_PORT) continue
+    if (config.httpPort === BLOCKED_HTTP_PORT || OFFSETS_OF_FIXTURES.includes(offset)) continue
     if (!(await bind(GUARD + offset, true))) continue
     const free = await Promise.all(portsOf(config, planCluster(config, variables)).map(({ port }) => bind(port, false)))
     if (free.every(Boolean)) return offset
