@@ -11,7 +11,7 @@ import { ALL, bytesByOwner, OVERSHOOT, policyFor, TOLERANCE } from './expiry.ts'
 import { archivedOf, type Manifest } from './manifest.ts'
 import { bytesAboutJobs } from './sizes.ts'
 import { emptySummary, type MessageSummary, summarise } from './summary.ts'
-import { PACES } from './timing.ts'
+import { GATHERED, PACES } from './timing.ts'
 
 /** A line's own channel or queue comes before its texts and payloads. */
 const HEAD_BYTES = 4096
@@ -157,7 +157,9 @@ export class Growth {
       (sum, { summary }) => sum + (summary.channels.get(channel)?.bytes ?? 0),
       this.#ofChannels.get(channel) ?? 0,
     )
-    this.#isExceeded ||= grown >= slackUnder(policy, size)
+    // Such lines will soon expire. If they took half of the gathered file, all other lines in it would be copied.
+    const isBurst = grown >= PACES.piece && policy.bytes < GATHERED.pieces * PACES.piece
+    this.#isExceeded ||= isBurst || grown >= slackUnder(policy, size)
   }
 
   #sizeOf(log: string, owner: string): number {

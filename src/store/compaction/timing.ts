@@ -40,7 +40,7 @@ export type Paces = typeof PACES
 const FIRST_SHARE = 1 / 12
 
 /** While nothing can go, new lines gather up to this many times `piece`, and up to this share of the free space. */
-const GATHERED = { pieces: 8, ofFree: 1 / 16 }
+export const GATHERED = { pieces: 8, ofFree: 1 / 16 }
 
 export type Timing = {
   readonly paces: Paces

@@ -57,8 +57,8 @@ export type Guard = {
   stop(limitMs?: number): Promise<void>
 }
 
-/** The time of a file's last change, and its length, at one check. */
-type Observation = { changedAt: bigint; end: number }
+/** The times of a file's last change and last write, and its length, at one check. */
+type Observation = { changedAt: bigint; writtenAt: bigint; end: number }
 
 /** What the guard knows of one file. */
 type FileWatch = {
@@ -235,10 +235,12 @@ export function guardFiles(
     const file = files.file(watch.log)
     const { end } = file
     const { seen } = watch
-    watch.seen = { changedAt: openStats.ctimeNs, end }
+    watch.seen = { changedAt: openStats.ctimeNs, writtenAt: openStats.mtimeNs, end }
     const hasGrown = seen !== null && seen.end !== end
     if (seen?.end !== end) watch.growth = [...watch.growth, watch.seen].slice(-MAX_OBSERVATIONS)
-    const isTouched = seen !== null && seen.changedAt !== openStats.ctimeNs
+    // A compaction links the file and renames that link, and both set its time of change.
+    const time = end > SMALL_BYTES && openStats.nlink > 1 ? 'writtenAt' : 'changedAt'
+    const isTouched = seen !== null && seen[time] !== watch.seen[time]
     // Appends change a file's time too. So a large file is suspect only if its time changes without growth.
     const mayBeChanged = end <= SMALL_BYTES ? seen === null || hasGrown || isTouched : isTouched && !hasGrown
     if (mayBeChanged) file.isSuspect = true

@@ -103,6 +103,18 @@ test('K18: a backlog above its limit causes compactions only when its jobs may e
   }
 })
 
+test("K18: a burst that will soon expire takes only a segment's worth of the gathered lines", () => {
+  const { app, state } = addQueue(addQueue(new History(), 'usual', 100e6), 'huge', 10e9)
+  const growth = new Growth(app.catalog, null)
+  const exceedsAfter = (channel: string, bytes: number): boolean => {
+    growth.add('publications', lineOf({ channel }, bytes))
+    return growth.exceeds(state.storage.policies)
+  }
+  assert.ok(!exceedsAfter('huge', 2 * PACES.piece))
+  assert.ok(!exceedsAfter('usual', PACES.piece / 2))
+  assert.ok(exceedsAfter('usual', PACES.piece / 2))
+})
+
 test('K18: rings do not gather, and pieces count for a queue whose first line is counted later', () => {
   const { app, state } = addQueue(new History(), 'q', 1 << 20)
   const ofRing = new Growth(app.catalog, null)

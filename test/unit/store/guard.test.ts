@@ -172,8 +172,13 @@ test('a new folder of the same name is left alone', async (t) => {
   assert.match(said()[0]!, /was deleted or moved/)
 })
 
-test('a large file is not read again, whether it grows or not', { skip: process.platform !== 'linux' }, async (t) => {
-  const { guard, write } = await guarded(t, 3 * SMALL_BYTES, () => null)
+test('a large file is not read again, whether it grows or is linked', {
+  skip: process.platform !== 'linux',
+}, async (t) => {
+  const { path, guard, write, states } = await guarded(t, 3 * SMALL_BYTES, () => null)
+  /** The times of files advance in steps of some milliseconds. */
+  const untilLater = () => waitFor(() => Date.now() > fs.statSync(path).ctimeMs + 20, 'a later time')
+  const link = join(dirname(path), 'private', 'segment')
   const bytesRead = (): number => Number(/rchar: (\d+)/.exec(fs.readFileSync('/proc/self/io', 'utf8'))![1])
   const before = bytesRead()
   for (let look = 0; look < 20; look++) {
@@ -181,7 +186,15 @@ test('a large file is not read again, whether it grows or not', { skip: process.
     await new Promise((resolve) => setImmediate(resolve))
     await guard.look(LONG_MS)
   }
+  for (const change of [() => fs.linkSync(path, `${link}.staged`), () => fs.renameSync(`${link}.staged`, link)]) {
+    await untilLater()
+    change()
+    await guard.look(LONG_MS)
+  }
   assert.ok(bytesRead() - before < SMALL_BYTES / 4)
+  // The watcher does not report a write through another folder.
+  overwrite(link)
+  await waitFor(() => states().length > 0, 'the damage to be found')
 })
 
 for (const [what, putBack] of [
