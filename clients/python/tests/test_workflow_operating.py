@@ -210,6 +210,26 @@ class Rules(handle.Scene):
         self.finish(flows)
         self.assertEqual(self.effects, ["book", "quote", "charge", "quote", "charge"])
 
+    def test_no_retry_goes_back_behind_a_shield(self) -> None:
+        async def handler(job: Context) -> None:
+            async def refund() -> None:
+                await job.run("refund", self.effect("refund"))
+
+            await job.run("charge", self.effect("charge"))
+            await job.shield(refund())
+            await job.wait_for("end")
+
+        flows = self.flows()
+        self.work(flows, handler)
+        flows.start("a", None)
+        self.until_parked(flows)
+        with self.assertRaisesRegex(CallError, "job.shield may have undone its earlier work"):
+            flows.retry("a", from_="charge")
+        flows.retry("a", from_="refund")
+        flows.signal("a", "end")
+        self.finish(flows)
+        self.assertEqual(self.effects, ["charge", "refund", "refund"])
+
     def test_a_scheduled_workflow_is_reachable_by_the_id_that_its_handler_sees(self) -> None:
         async def payroll(job: Context) -> Any:
             await job.run("mail a link", self.effect(job.id))

@@ -77,6 +77,7 @@ export function addQueue(allQueues: Queues, name: string, channel: Channel, sett
     isWorkflow: false,
     numberedUpTo: undefined,
     numbersUntil: undefined,
+    unnumberedUpTo: undefined,
     names: undefined,
     closedNames: undefined,
     ready: new Heap(byPriority),

@@ -133,6 +133,7 @@ export const interruptEvent = z.object({
   lease: storedWhole(1),
   jobs: oneJob,
   seen: storedWhole(0),
+  shielded: storedWhole(1).optional(),
   waits: z.array(z.object({ kind: z.enum(['sleep', 'signal']), name: storedWhole(1), index: storedWhole(0) })),
   steps: z.array(storedWhole(1)),
 })

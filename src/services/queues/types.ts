@@ -111,6 +111,8 @@ export type Queue = Counts & {
   numberedUpTo: number | undefined
   /** Until this time, each take raises `numberedUpTo`. */
   numbersUntil: number | undefined
+  /** The position of the last take that has not raised it. */
+  unnumberedUpTo: number | undefined
   /** @internal Only while an open job keeps its `dedupe` name here (name-keeping.ts). */
   names: JobNames | undefined
   /** @internal Only while a closed job keeps its name here. */

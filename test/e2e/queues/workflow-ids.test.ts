@@ -107,11 +107,14 @@ test('whatever names a workflow gives its id, and the remedy for a refused retry
   mails.work(QUIET, send)
   flows.work(async (job) => {
     if (job.payload === 'step') return job.step('receipt', mails, null)
-    return job.run('charge', send).catch((error) => job.run('undo', () => {}).then(() => Promise.reject(error)))
+    const undo = () => job.run('undo', () => {})
+    const cleanUp = job.payload === 'shielded' ? () => job.shield(undo) : undo
+    return job.run('charge', send).catch((error) => cleanUp().then(() => Promise.reject(error)))
   })
   for (const [id, payload] of [
     ['-ana b', 'step'],
     ['trip', 'saga'],
+    ['tour', 'shielded'],
   ] as const)
     await assert.rejects((await flows.start(id, payload)).result(), { code: 'job_dead' })
   assert.match(warnings.join('\n'), /"id":"trip","why":"no connection \(.*workflow-ids\.test/)
@@ -123,6 +126,8 @@ test('whatever names a workflow gives its id, and the remedy for a refused retry
   assert.match(await run(`job mails ${step}`), /parent: workflow "-ana b" of plans/)
   assert.match(await run('job plans nobody'), /^1: .*knows no job with the id "nobody"/)
   assert.match(await run('queue retry plans trip'), /^1: .* — .* queue retry plans trip --from charge\n/)
+  assert.match(await run('queue retry plans tour'), /^1: .*can only be dropped — .* queue drop plans tour\n/)
+  assert.match(await run('queue drop plans tour'), /^0: /)
   for (const words of [`queue retry mails ${step}`, 'queue retry mails --dead'])
     assert.match(await run(words), /so retry that — .* queue retry -- plans '-ana b'\n/)
   isDown = false

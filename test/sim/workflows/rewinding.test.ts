@@ -117,6 +117,29 @@ workflowTest('a forgotten wait needs a new signal, and a forgotten open step is 
   assert.deepEqual(paid, [10])
 })
 
+workflowTest('no retry ships an order that a shield has refunded, but one may mend the refund', async ({ flows }) => {
+  const [orders, effects, broken] = [await flows('flows'), [] as string[], new Set(['ship', 'refund'])]
+  orders.work(QUIET, async (job) => {
+    const run = (name: string) => job.run(name, () => (broken.has(name) ? decline() : void effects.push(name)))
+    try {
+      await run('charge')
+      await run('ship')
+    } catch (error) {
+      await job.shield(() => run('refund'))
+      throw error
+    }
+  })
+  const { id, result } = await orders.add(null)
+  const refusal = { reason: 'final', message: /job.shield may have undone its earlier work; drop it/ }
+  await assert.rejects(result(), /refund/)
+  broken.clear()
+  await assert.rejects(orders.retry(id, { from: 'ship' }), refusal)
+  await orders.retry(id, { from: 'refund' })
+  await assert.rejects(result(), /ship/)
+  for (const from of [undefined, 'ship', 'charge']) await assert.rejects(orders.retry(id, { from }), refusal)
+  assert.deepEqual(effects, ['charge', 'refund'])
+})
+
 workflowTest('a retry from a name without an outcome changes nothing', async ({ flows, cluster }) => {
   const orders = await flows('flows')
   orders.work((job: WorkflowContext) => job.run('book', () => 1).then(() => job.waitFor('paid')))

@@ -37,7 +37,7 @@ function createFilledBench() {
   const child = take('legs')
   call('workflow:cancel', { queue: 'trips', id: 'cancelled' })
   const steps = ['leased', 'waiting', 'child'].map((name) => `${cancelled.n}/trips/${name}`)
-  call('workflow:interrupt', { ...cancelled, seen: 1, steps, waits: [{ kind: 'signal', name: 'paid' }] })
+  call('workflow:interrupt', { ...cancelled, seen: 1, shielded: 1, steps, waits: [{ kind: 'signal', name: 'paid' }] })
   run(cancelled, 'charge', { error: 'it was cancelled', cancelled: true, seen: 0 })
   call('workflow:cancel', child)
   park(cancelled)
@@ -77,6 +77,29 @@ test('new workflows are numbered until no worker of 0.5.0 has taken one for an h
   assert.equal(isNumbered(), true)
   bench.now += 1
   assert.equal(isNumbered(), false)
+})
+
+test('a worker of 0.5.0 gets no workflow while one that has begun with other ids is open', () => {
+  const { bench, call, start, take, finish, wait, park, signal } = createRecordBench()
+  const older = { queue: 'trips', waits: true, workflow: true }
+  const takeAsNewer = () => {
+    const { lease, jobs, numbered_up_to: numberedUpTo } = call('queue.take', { ...older, cancels: true })
+    assert.equal(numberedUpTo, undefined)
+    return { queue: 'trips', lease, n: jobs[0].n }
+  }
+  start('begun')
+  const begun = takeAsNewer()
+  wait(begun, [waitFor('paid')])
+  park(begun)
+  const { n } = start('next')
+  signal('next', 'early')
+  assert.match(call('queue.take', older).description, /other ids from this worker; upgrade its library/)
+  // This take was accepted before its server knew of the other one.
+  assert.equal(bench.apply('queues', { op: 'take', ...older, now: bench.now, max: 1 }), 'unavailable')
+  call('queue.drop', { queue: 'trips', ids: ['begun'] })
+  const next = take()
+  assert.equal(next.n, n)
+  assert.equal(finish(next).status, 'OK')
 })
 
 test('the stored state of cancellations keeps its meaning', () => {

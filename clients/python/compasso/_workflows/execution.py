@@ -145,6 +145,8 @@ class Execution:
         match change:
             case Begun(awaited, branch):
                 self._branches.add(awaited, branch)
+                if isinstance(awaited, Group) and awaited.method == "shield":
+                    self._interrupts.shielded = self._replay.seen
                 if isinstance(awaited, Demand) and (operation := self._replay.begin(awaited)) is not None:
                     self._note_begun(operation, self._record.entries.get(operation.key))
             case Moved(awaited, branch):
@@ -315,7 +317,7 @@ class Execution:
     def _has_told_cluster(self) -> bool:
         """Sends what must be stored before anything new may start."""
         if self._senders.has_settled_withdrawn:
-            self._interrupts.send()
+            self._interrupts.send(self._replay.seen)
         if self._deadline == "unsent" and self._handler_end is None and (at := self._host.deadline_at) is not None:
             self._senders.add_deadline(max(0, math.ceil(1000 * (at - time.monotonic()))))
             self._deadline = "sent"

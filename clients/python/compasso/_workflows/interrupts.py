@@ -1,6 +1,7 @@
 """Tells the cluster which sleeps, waits and steps the handler has cancelled. Only the loop uses it.
 
 Their endings then come like any others. The first request also marks in the record from where on losers were cancelled.
+Others say when the handler has entered a shield, whose work may undo all that came before.
 """
 
 from .._codec import Data
@@ -23,12 +24,15 @@ class Interrupts:
         self._first_seen = first_seen
         """The `seen` of the first request that the record has, or is about to get."""
         self._unsent: list[Operation] = []
+        self.shielded = 0
+        """The highest end that the handler had got when it entered a shield."""
+        self._sent_shielded = 0
         self._is_due = False
         self._is_sending = False
 
     @property
     def is_idle(self) -> bool:
-        return not (self._is_due or self._is_sending)
+        return not (self._is_due or self._is_sending) and self.shielded == self._sent_shielded
 
     def add(self, operations: list[Operation], seen: int) -> None:
         """`seen` is the highest end that the handler has got."""
@@ -36,10 +40,13 @@ class Interrupts:
         self._is_due |= bool(operations) or seen < self._first_seen
         self._first_seen = min(self._first_seen, seen)
 
-    def send(self) -> None:
+    def send(self, seen: int) -> None:
         """Call this only when the operations that will be stored are."""
-        if not self._is_due or self._is_sending:
+        if self.is_idle or self._is_sending:
             return
+        if self.shielded > self._sent_shielded:
+            self._first_seen = min(self._first_seen, seen)
+        self._sent_shielded = self.shielded
         part, self._unsent = self._unsent[:PART_JOBS], self._unsent[PART_JOBS:]
         steps = [one.key for one in part if one.demand.kind == "step"]
         waits = [
@@ -48,7 +55,7 @@ class Interrupts:
             if one.demand.kind != "step"
         ]
         self._is_due, self._is_sending = bool(self._unsent), True
-        fields = self._parent.fields(seen=self._first_seen, waits=waits, steps=steps)
+        fields = self._parent.fields(seen=self._first_seen, shielded=self.shielded, waits=waits, steps=steps)
         self._parent.ask("workflow:interrupt", fields, self._hear)
 
     def _hear(self, reply: Data | CallError) -> None:

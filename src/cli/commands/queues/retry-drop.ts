@@ -190,9 +190,12 @@ async function sayRemedy(client: Client, queue: string, { n, id }: NamedJob): Pr
   if (parent === undefined) {
     if (job.workflow !== true) return
     const named = await nameOf(client, queue, job.n)
-    if (job.error === DAMAGED)
+    const rewind = job.timeline?.cause
+    const isFinal = (error: unknown): boolean => error instanceof CallError && error.reason === 'final'
+    const hasUndone = await client.call('workflow:record', { queue, n: job.n, rewind }).then(() => false, isFinal)
+    if (job.error === DAMAGED || hasUndone)
       return say(`${describeJob(named)} can only be dropped — ${commandFor('drop', queue, named)}`)
-    const remedy = commandFor('retry', queue, named, shellOption('--from', job.timeline?.cause ?? 'NAME'))
+    const remedy = commandFor('retry', queue, named, shellOption('--from', rewind ?? 'NAME'))
     const purpose = `to repeat the failure of ${describeJob(named)} and all that followed`
     return say(`if it has undone no earlier work: ${purpose} — ${remedy}`)
   }

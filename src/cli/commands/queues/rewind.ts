@@ -46,7 +46,7 @@ function show(job: NamedJob, entries: RecordEntry[]): void {
     say(
       `${done} of them ${done === 1 ? 'was' : 'were'} done — the effects are not undone, and may happen a second time`,
     )
-  say('all other operations stay done, even if a clean-up has undone them — then retry from the first of those instead')
+  say('all other operations stay done — if one of the above has undone any of them, drop the workflow instead')
 }
 
 export async function retryFrom(client: Client, queue: string, word: string, options: Options): Promise<void> {

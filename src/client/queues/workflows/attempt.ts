@@ -181,7 +181,7 @@ export class WorkflowAttempt extends Attempt {
   }
 
   #startGroup(method: Group['method'], functions: readonly unknown[]): Promise<never> {
-    return this.#execution!.branches.start(method, functions) as never
+    return this.#execution!.startGroup(method, functions) as never
   }
 
   #begin(kind: Kind, name: string, workOf: () => Work): Promise<never> {

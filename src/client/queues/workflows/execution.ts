@@ -16,7 +16,7 @@ import { outsideRuns } from '../../closing/run.ts'
 import { CallError } from '../../error.ts'
 import type { Packed } from '../parts.ts'
 import { startTimeLimit } from '../time-limit.ts'
-import { Branches } from './branches.ts'
+import { Branches, type Group } from './branches.ts'
 import type { Callee } from './calling.ts'
 import { Endings } from './endings.ts'
 import { lowestBehind } from './errors.ts'
@@ -181,6 +181,11 @@ export class Execution {
     return this.#replay.begin(kind, name, work, 'ms' in work && work.ms === undefined)
   }
 
+  startGroup(method: Group['method'], functions: readonly unknown[]): Promise<unknown> {
+    if (method === 'shield') this.#interrupts.shielded = this.#replay.seen
+    return this.branches.start(method, functions)
+  }
+
   /** Only the first call counts. */
   endHandler(end: HandlerEnd): void {
     if (this.#handlerEnd !== null) return
@@ -333,7 +338,7 @@ export class Execution {
 
   /** Sends what must be stored before anything new may start. @returns whether that is done */
   #hasToldCluster(): boolean {
-    if (this.#senders.hasSettledWithdrawn) this.#interrupts.send()
+    if (this.#senders.hasSettledWithdrawn) this.#interrupts.send(this.#replay.seen)
     if (this.#deadline === 'unsent' && this.#handlerEnd === null) {
       this.#senders.addDeadline(Math.max(0, Math.ceil(this.#host.deadlineAt! - performance.now())))
       this.#deadline = 'sent'

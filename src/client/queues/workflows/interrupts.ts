@@ -1,6 +1,7 @@
 /**
  * Tells the cluster with `workflow:interrupt` which sleeps, waits and steps the handler has cancelled. Their endings
  * then come like any others. The first request also marks in the record from where on losers were cancelled.
+ * Others say when the handler has entered a shield, whose work may undo all that came before.
  */
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Endings } from './endings.ts'
@@ -20,6 +21,9 @@ export class Interrupts {
   readonly #unsent: OperationId[] = []
   /** The `seen` of the first request that the record has, or is about to get. */
   #firstSeen: number
+  /** The highest end that the handler had got when it entered a shield, and the highest that was sent. */
+  shielded = 0
+  #sentShielded = 0
   #isDue = false
   #isSending = false
 
@@ -29,7 +33,7 @@ export class Interrupts {
   }
 
   get isIdle(): boolean {
-    return !this.#isDue && !this.#isSending
+    return !this.#isDue && !this.#isSending && this.shielded === this.#sentShielded
   }
 
   /** @param seen the highest end that the handler has got */
@@ -39,9 +43,15 @@ export class Interrupts {
     this.#firstSeen = Math.min(this.#firstSeen, seen)
   }
 
-  /** Call this only when the operations that will be stored are. */
-  send(): void {
-    if (!this.#isDue || this.#isSending) return
+  /**
+   * Call this only when the operations that will be stored are.
+   * @param seen the highest end that the handler has got
+   */
+  send(seen: number): void {
+    if (this.isIdle || this.#isSending) return
+    const { shielded } = this
+    if (shielded > this.#sentShielded) this.#firstSeen = Math.min(this.#firstSeen, seen)
+    this.#sentShielded = shielded
     const { parent, ask, endings, onChange, onFailure } = this.#host
     const { queue, n, lease } = parent
     const part = this.#unsent.splice(0, LIMITS.leaseJobs)
@@ -49,7 +59,7 @@ export class Interrupts {
     const waits = part.filter(({ kind }) => kind !== 'step').map(({ kind, name, index }) => ({ kind, name, index }))
     this.#isDue = this.#unsent.length > 0
     this.#isSending = true
-    ask('workflow:interrupt', { queue, n, lease, seen: this.#firstSeen, waits, steps }).then(({ ends }) => {
+    ask('workflow:interrupt', { queue, n, lease, seen: this.#firstSeen, shielded, waits, steps }).then(({ ends }) => {
       this.#isSending = false
       endings.noteNewest(ends as number)
       onChange()

@@ -64,7 +64,7 @@ export class Records {
   hasLaterTables = false
   /** Rows of job and the time since which it has diverged. */
   readonly #divergedSince = new Table()
-  /** Rows of job and the lowest `seen` of its `workflow:interrupt`. */
+  /** Rows of job, and the lowest `seen` and the highest `shielded` of its `workflow:interrupt`. */
   readonly #interrupts = new Table()
   /** Rows of job, name, index and `seen`, for the runs during which something else has ended. */
   readonly #seen = new Table()
@@ -146,10 +146,15 @@ export class Records {
     return this.#interrupts.find([job])?.[1]
   }
 
-  noteInterrupt(job: number, seen: number): void {
-    const lowest = Math.min(seen, this.firstInterruptOf(job) ?? seen)
+  /** @returns the highest end that the handler had got when it entered a shield, or 0 */
+  shieldedUpTo(job: number): number {
+    return this.#interrupts.find([job])?.[2] ?? 0
+  }
+
+  noteInterrupt(job: number, seen: number, shielded: number): void {
+    const row = [job, Math.min(seen, this.firstInterruptOf(job) ?? seen), Math.max(shielded, this.shieldedUpTo(job))]
     this.#interrupts.delete([job])
-    this.#addLater(this.#interrupts, [job, lowest])
+    this.#addLater(this.#interrupts, row)
   }
 
   /** @returns since when the job has diverged, which is `now` if that is new */

@@ -26,6 +26,7 @@ import { type Queue, type QueueEvent, type QueueState, type Queues, TIMED } from
 import { endDueWaits, endWait, hasDiverged } from '../waits/ending.ts'
 import { wake } from '../waits/parking.ts'
 import { describePlainQueue, GIVE_N_OR_ID, idField, labelOf, namesOneJob, needsWorkflows, numberOf } from './kind.ts'
+import { mayHaveBegun } from './numbering.ts'
 import { recordsFor } from './rows.ts'
 
 const BY_REQUEST = hashOf(CANCELLED_BY.request)
@@ -33,12 +34,6 @@ const BY_REQUEST = hashOf(CANCELLED_BY.request)
 /** The position of the event that has asked to cancel the workflow, or 0. */
 export const cancelledAt = ({ waits }: Queue, n: number): number =>
   waits?.waitsOf(n).find(({ kind, name }) => kind === 'cancel' && name === BY_REQUEST)?.line ?? 0
-
-/** Whether a worker may have had the job. Otherwise it has nothing to clean up. */
-export function mayHaveBegun({ jobs }: Queue, n: number): boolean {
-  const job = jobs.get(n)
-  return job !== undefined && (job.lastLine > 0 || job.attempt > 0 || job.lease > 0)
-}
 
 /** Adds the cancellation to the record of a workflow that is in memory, unless it is there. */
 export function recordCancellation(allQueues: Queues, queue: Queue, n: number, line: number, now: number): void {

@@ -20,6 +20,7 @@ type StoredRecords = {
   hasLaterTables?: true | undefined
   numberedUpTo?: number | undefined
   numbersUntil?: number | undefined
+  unnumberedUpTo?: number | undefined
 }
 
 /** @internal */
@@ -42,17 +43,19 @@ export const WORKFLOWS = {
     rewind: applyRewind,
   },
   snapshot: {
-    encodeQueue: ({ isWorkflow, waits, numberedUpTo, numbersUntil }) => ({
+    encodeQueue: ({ isWorkflow, waits, numberedUpTo, numbersUntil, unnumberedUpTo }) => ({
       isWorkflow: isWorkflow || undefined,
       hasRecords: waits?.records && true,
       hasLaterTables: waits?.records?.hasLaterTables || undefined,
       numberedUpTo,
       numbersUntil,
+      unnumberedUpTo,
     }),
-    restoreQueue(queue, { isWorkflow, hasRecords, hasLaterTables, numberedUpTo, numbersUntil }) {
+    restoreQueue(queue, { isWorkflow, hasRecords, hasLaterTables, numberedUpTo, numbersUntil, unnumberedUpTo }) {
       queue.isWorkflow = isWorkflow === true
       queue.numberedUpTo = numberedUpTo
       queue.numbersUntil = numbersUntil
+      queue.unnumberedUpTo = unnumberedUpTo
       if (hasRecords) queue.waits!.withRecords().hasLaterTables = hasLaterTables === true
     },
     tablesOf: ({ waits }) => waits?.records?.tables ?? [],

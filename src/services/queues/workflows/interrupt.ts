@@ -9,7 +9,7 @@ import { hashOf } from '../../../protocol/hash.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { orderedService } from '../../define.ts'
-import { omissible, optionalText, whole } from '../../schema.ts'
+import { omissible, optional, optionalText, whole } from '../../schema.ts'
 import { findQueue, jobField, leaseField, listOf, mapOf, noQueue, queueField, waitNameField } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { describeLostParent, isJobInLease } from '../steps/line.ts'
@@ -19,9 +19,11 @@ import { interruptEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues, Step } from '../types.ts'
 import { endDueWaits, endWait, openWaitsOf } from '../waits/ending.ts'
 import type { Wait } from '../waits/tables.ts'
-import { mayHaveBegun, recordCancellation } from './cancel.ts'
+import { recordCancellation } from './cancel.ts'
 import { noteStepChange } from './going-on.ts'
 import { describePlainQueue } from './kind.ts'
+import { mayHaveBegun } from './numbering.ts'
+import { shieldedUpTo } from './reopening.ts'
 import { recordsFor } from './rows.ts'
 import { findRunning, indexField } from './running.ts'
 
@@ -42,6 +44,7 @@ const schema = z.object({
   seen: whole(0, Number.MAX_SAFE_INTEGER, 'the highest `end` that the handler had got when it cancelled these'),
   waits: omissible(listOf(askedWait, 'the sleeps and waits')),
   steps: omissible(listOf(dedupeField, 'the steps, each by its `dedupe`')),
+  shielded: optional(0, Number.MAX_SAFE_INTEGER, 'the highest `end` that it had got when it last entered a shield'),
 })
 
 function findWaits(queue: Queue, n: number, asked: readonly WaitId[]): Wait[] {
@@ -63,7 +66,7 @@ const replyOf = (queue: Queue | undefined, n: number) =>
  * that have ended are ignored, and so are unknown ones. The reply has the workflow's `ends`.
  *
  * The record keeps the lowest `seen`. So a replay can tell a race whose losers were cancelled from an earlier one,
- * whose losers a worker of 0.5.0 has only abandoned.
+ * whose losers a worker of 0.5.0 has only abandoned. No [rewind](#workflowrewind) forgets an outcome up to `shielded`.
  */
 export const interrupt = orderedService({
   name: 'workflow:interrupt',
@@ -84,10 +87,12 @@ export const interrupt = orderedService({
     const links = queue.workflows.get(n)?.steps
     const steps = (request.steps ?? []).map((dedupe) => links?.get(hashOf(dedupe!))).filter(mayCancel)
     const waits = findWaits(queue, n, asked).map(({ kind, name, index }) => ({ kind, name, index }))
-    const isNoted = seen >= (queue.waits?.records?.firstInterruptOf(n) ?? Number.POSITIVE_INFINITY)
+    const shielded = (request.shielded ?? 0) > shieldedUpTo(queue, n) ? request.shielded : undefined
+    const isNoted = !shielded && seen >= (queue.waits?.records?.firstInterruptOf(n) ?? Number.POSITIVE_INFINITY)
     if (isNoted && steps.length + waits.length === 0) return { data: replyOf(queue, n) }
     const numbers = steps.map((step) => step.n)
-    return { body: { op: 'interrupt', queue: queue.name, now, lease, jobs: [n], seen, waits, steps: numbers } }
+    const head = { op: 'interrupt', queue: queue.name, now, lease, jobs: [n] }
+    return { body: { ...head, seen, ...(shielded && { shielded }), waits, steps: numbers } }
   },
   reasons: { bad_request: 'wrong_kind', not_found: 'unknown_queue' },
   describe(code, request) {
@@ -102,7 +107,7 @@ export function applyInterrupt(event: QueueEvent, queue: Queue, allQueues: Queue
   if (data === undefined) return 'bad_request'
   const [n] = data.jobs
   if (!queue.isWorkflow || !isJobInLease(queue, n, data.lease)) return 'lease_lost'
-  recordsFor(queue, n).noteInterrupt(n, data.seen)
+  recordsFor(queue, n).noteInterrupt(n, data.seen, data.shielded ?? 0)
   endDueWaits(queue, n, event.now)
   for (const wait of findWaits(queue, n, data.waits)) endWait(queue, wait, 'cancelled')
   const changed = new Set<Queue>()

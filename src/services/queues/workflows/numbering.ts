@@ -1,9 +1,11 @@
 /**
  * The ids of a workflow's runs are idempotency keys, so they must not change while it is open. They derive from the
  * workflow's id, but the libraries of 0.5.0 derive them from its number. So a workflow that such a worker may have had
- * is *numbered*, and all workers go on with those ids.
+ * is *numbered*, and all workers go on with those ids. Nor does such a worker get any workflow while one that has begun
+ * with the other ids is open (invariant Q126 in README.md).
  */
 import type { Data } from '../../../protocol/envelope.ts'
+import { quote } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import type { Queue } from '../types.ts'
 
@@ -19,5 +21,25 @@ export function noteNumbering(queue: Queue, position: number, take: Data, level:
   const now = take.now as number
   if (take.cancels !== true) queue.numbersUntil = now + OVERLAP_MS
   if (now < (queue.numbersUntil ?? 0) || queue.numberedUpTo === undefined) queue.numberedUpTo = position
-  else queue.numbersUntil = undefined
+  else Object.assign(queue, { numbersUntil: undefined, unnumberedUpTo: position })
 }
+
+/** Whether a worker may have had the job. Otherwise it has nothing to clean up. */
+export function mayHaveBegun({ jobs }: Queue, n: number): boolean {
+  const job = jobs.get(n)
+  return job !== undefined && (job.lastLine > 0 || job.attempt > 0 || job.lease > 0)
+}
+
+/** Whether a take without `cancels` would change the ids of an open workflow's runs. */
+export function hasUnnumbered(queue: Queue): boolean {
+  const { jobs, numberedUpTo = 0, unnumberedUpTo = 0 } = queue
+  if (unnumberedUpTo <= numberedUpTo) return false
+  for (const n of jobs.numbersAfter(numberedUpTo)) {
+    if (n > unnumberedUpTo) break
+    if (mayHaveBegun(queue, n)) return true
+  }
+  return false
+}
+
+export const describeUnnumbered = (queue: string): string =>
+  `queue ${quote(queue)} has open workflows whose runs would get other ids from this worker; upgrade its library`

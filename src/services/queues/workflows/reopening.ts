@@ -11,6 +11,10 @@ import { changePackedSteps } from '../waits/step-packing.ts'
 
 export const headOf = ({ waits }: Queue, n: number): Head => waits?.records?.headOf(n) ?? NO_HEAD
 
+export const shieldedUpTo = ({ waits }: Queue, n: number): number => waits?.records?.shieldedUpTo(n) ?? 0
+
+export const SHIELDED = 'job.shield may have undone its earlier work; drop it, and start one with another id'
+
 const REWIND = 'unless it has undone earlier work, retry it from that operation; otherwise drop it'
 
 const labelOf = (queue: string, n: number): string => `job ${n} of queue ${quote(queue)}`
@@ -29,12 +33,13 @@ export function whyStaysDead(allQueues: Queues, queue: Queue, n: number): string
   const { cause, final } = headOf(queue, n)
   if (cause === 0) return null
   const workflow = labelOf(queue.name, n)
+  const remedy = cause <= shieldedUpTo(queue, n) ? SHIELDED : REWIND
   if (cause <= final)
-    return `${workflow} has gone on after the failure that it died of, so that failure is final; ${REWIND}`
+    return `${workflow} has gone on after the failure that it died of, so that failure is final; ${remedy}`
   const steps = [...(queue.workflows.get(n)?.steps.values() ?? queue.waits!.packedSteps.stepsOf(n))]
   const child = steps.find((one) => one.state === 'cancelled' && one.end > cause && wasWorkflow(allQueues, one))
   if (child !== undefined)
-    return `after its failure, ${workflow} has cancelled the workflow ${labelOf(child.queue, child.n)}; ${REWIND}`
+    return `after its failure, ${workflow} has cancelled the workflow ${labelOf(child.queue, child.n)}; ${remedy}`
   const step = queue.workflows.get(n)?.ends[cause - 1] ?? steps.find(({ end }) => end === cause)
   if (step === undefined) return null
   if (wasWorkflow(allQueues, step))

@@ -26,7 +26,7 @@ import { packSteps, unpackSteps } from '../waits/step-packing.ts'
 import type { Wait } from '../waits/tables.ts'
 import { noteStepChange } from './going-on.ts'
 import { GIVE_N_OR_ID, idField, labelOf, type Named, namesOneJob, needsWorkflows, numberOf } from './kind.ts'
-import { headOf, whyKeptByParent } from './reopening.ts'
+import { headOf, SHIELDED, shieldedUpTo, whyKeptByParent } from './reopening.ts'
 import { recordsFor } from './rows.ts'
 
 type Entries = { runs: Run[]; waits: Wait[]; steps: Omit<Step, 'workflow'>[] }
@@ -64,7 +64,11 @@ export function findOutcome(
   ]
   const found = named.length > 0 ? named : steps.filter((step) => String(step.n) === from)
   const end = found.reduce((last, one) => Math.max(last, one.end), 0)
-  if (end > 0) return end
+  if (end > shieldedUpTo(queue, n)) return end
+  if (end > 0)
+    return {
+      refusal: refuse('bad_request', `${labelOf(request)} has gone on from ${quote(from)}, and ${SHIELDED}`, 'final'),
+    }
   const why =
     found.length > 0 ? `has no outcome of ${quote(from)} yet` : `has no operation with the name ${quote(from)}`
   return { refusal: refuse('not_found', `${labelOf(request)} ${why}; nothing was changed`) }
@@ -100,7 +104,8 @@ const describe = (code: ErrorCode, request: z.output<typeof schema>): string =>
  * @contract workflow:rewind
  * The workflow is due at once, with all its attempts. It forgets the named outcome, all later failures, and the
  * operations that it may have begun after that outcome; [`workflow:record`](#workflowrecord) lists them with `rewind`.
- * Forgotten steps that are still open are dropped, and the signals of forgotten waits stay spent.
+ * Forgotten steps that are still open are dropped, and the signals of forgotten waits stay spent. An outcome from
+ * before a shield is `final`.
  */
 export const rewind = orderedService({
   name: 'workflow:rewind',
@@ -138,6 +143,7 @@ export function applyRewind(event: QueueEvent, queue: Queue, allQueues: Queues, 
   if (!queue.jobs.has(n)) return 'not_found'
   if (headOf(queue, n).round !== data.round || whyKeptByParent(allQueues, queue, n, false) !== null)
     return 'bad_request'
+  if (data.from <= shieldedUpTo(queue, n)) return 'bad_request'
   endLeases(queue, body.ends, now, level)
   restartJob(allQueues, queue, queue.jobs.get(n)!, event)
   const records = recordsFor(queue, n)
