@@ -9,6 +9,7 @@ import { basename, dirname, join } from 'node:path'
 
 /** ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs. A shared folder may lose an open file whose name is removed. */
 const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010, 0x01021994, 0x794c7630]
+const OPENING = '.opening'
 
 /**
  * @param descriptor the open file that `path` names
@@ -24,8 +25,11 @@ export function watchForeignWrites(
   let watcher: FSWatcher | undefined
   try {
     if (process.platform !== 'linux' || !LOCAL_FILE_SYSTEMS.includes(statfsSync(path).type)) return null
+    // All watches of a folder share one queue, which may still have this process's appends. They precede the link.
+    let hasBegun = false
     watcher = watch(dirname(path), { persistent: false }, (event, name) => {
-      if (event === 'change' && name === basename(path)) onWrite()
+      hasBegun ||= name === OPENING
+      if (hasBegun && event === 'change' && name === basename(path)) onWrite()
     })
     watcher.on('error', onWrite)
     return { appender: openThroughLink(path, descriptor), watcher }
@@ -36,7 +40,7 @@ export function watchForeignWrites(
 }
 
 /** The folder of the temporary link. A killed process may leave it, and the link then keeps a replaced file's bytes. */
-export const openingFolder = (directory: string): string => join(directory, '.opening')
+export const openingFolder = (directory: string): string => join(directory, OPENING)
 
 function openThroughLink(path: string, descriptor: number): number {
   const folder = openingFolder(dirname(path))

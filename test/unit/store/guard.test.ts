@@ -4,10 +4,12 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { createDamageTracker } from '../../../src/store/directory/damage-tracker.ts'
 import { guardFiles, SMALL_BYTES } from '../../../src/store/directory/guard.ts'
 import { PublicFiles } from '../../../src/store/files/files.ts'
+import { watchForeignWrites } from '../../../src/store/files/foreign-writes.ts'
 import { waitFor } from '../../support/wait.ts'
 import {
   copyOf,
@@ -183,7 +185,7 @@ test('a large file is not read again, whether it grows or is linked', {
   const before = bytesRead()
   for (let look = 0; look < 20; look++) {
     if (look < 10) write()
-    await new Promise((resolve) => setImmediate(resolve))
+    await setImmediate()
     await guard.look(LONG_MS)
   }
   for (const change of [() => fs.linkSync(path, `${link}.staged`), () => fs.renameSync(`${link}.staged`, link)]) {
@@ -195,6 +197,23 @@ test('a large file is not read again, whether it grows or is linked', {
   // The watcher does not report a write through another folder.
   overwrite(link)
   await waitFor(() => states().length > 0, 'the damage to be found')
+})
+
+test('a new watch reports no append from before it', { skip: process.platform !== 'linux' }, async (t) => {
+  const directory = newDirectory()
+  const reported: string[] = []
+  for (const name of ['first', 'second']) {
+    const descriptor = fs.openSync(join(directory, name), 'a+')
+    fs.writeSync(descriptor, 'a line\n')
+    const { appender, watcher } = watchForeignWrites(join(directory, name), descriptor, () => reported.push(name))!
+    for (const open of [descriptor, appender]) fs.closeSync(open)
+    t.after(() => watcher.close())
+    // The queue is read between two such callbacks.
+    await setImmediate().then(() => setImmediate())
+  }
+  overwrite(join(directory, 'first'))
+  await waitFor(() => reported.includes('first'), 'the foreign write')
+  assert.deepEqual(reported, ['first'])
 })
 
 for (const [what, putBack] of [
