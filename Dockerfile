@@ -8,19 +8,20 @@ WORKDIR /app
 ARG NPM_CONFIG_REGISTRY
 # Dependencies first: these layers stay as long as the lock file does. None needs its install script.
 COPY package.json package-lock.json .npmrc ./
-RUN npm ci --ignore-scripts --omit=dev && mv node_modules production
+COPY scripts/prune.mjs scripts/
+RUN npm ci --ignore-scripts --omit=dev && node scripts/prune.mjs && mv node_modules production
 RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
 COPY src src
-COPY scripts/bundle.mjs scripts/
-RUN npx tsc && npx tsc -p src/console/page && node scripts/bundle.mjs \
-  && find src/console/page \( -name '*.css' -o -name '*.svg' \) -exec cp --parents -t dist {} +
+COPY scripts/bundle.mjs scripts/page.mjs scripts/
+RUN for project in . src/console/page; do npx tsc -p $project --sourceMap false --incremental false || exit; done \
+  && node scripts/bundle.mjs && node scripts/page.mjs
 
 FROM $BASE_IMAGE
 ENV NODE_ENV=production MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=2097152 MALLOC_TRIM_THRESHOLD_=33554432
 # Probes and scripts that were written for RabbitMQ's images use these.
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl netcat-openbsd wget \
-  && rm -r /var/lib/apt/lists/*
+  && apt-get clean && rm -r /var/lib/apt/lists/*
 # For the volume of the same name, which gets this mode: the data's owner can be any user.
 RUN mkdir -m 1777 /locks
 # For the volumes of the Lab and of the queues' graphs, which only the console can write to.
@@ -50,7 +51,8 @@ WORKDIR /opt/compasso
 COPY package.json LICENSE ./
 COPY --from=build /app/production node_modules
 COPY --from=build /app/dist/src dist/src
-COPY scripts scripts
+COPY scripts/container.mjs scripts/
+COPY scripts/container scripts/container
 # A file that was checked out or saved on Windows may have CRLF, with which a script cannot start.
 RUN find scripts -type f -exec sed -i 's/\r$//' {} + \
   && mkdir /app && ln -s /opt/compasso/* /app \

@@ -1,5 +1,5 @@
 /**
- * Makes the two bundles of the product. This is the last step of each compilation, also in the Dockerfile, so it
+ * Makes the two bundles of the product. This follows each compilation, also in the Dockerfile, so it
  * imports no other script.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

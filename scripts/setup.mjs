@@ -7,17 +7,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { nodeProblem } from './machine.mjs'
@@ -30,7 +20,8 @@ const PRODUCT = { project: 'src', folders: ['src'] }
 const EVERYTHING = { project: '.', folders: ['src', 'sim', 'test', 'bench', 'chaos', 'fuzz'] }
 /** The console's page has compiler options of its own, and files that are only copied. */
 const PAGE = join('src', 'console', 'page')
-const BUNDLER = join(root, 'scripts', 'bundle.mjs')
+/** These scripts complete what the compiler has written. */
+const LAST_STEPS = ['bundle.mjs', 'page.mjs'].map((name) => join(root, 'scripts', name))
 const modulesStamp = join(root, 'node_modules', '.compasso-stamp')
 const distStamp = join(root, 'dist', '.stamp')
 
@@ -77,7 +68,6 @@ function bringUpToDate(scope) {
   const key = distKey(scope)
   if (read(distStamp) === key) return
   compile(scope)
-  removeOrphans()
   writeFileSync(distStamp, key)
 }
 
@@ -90,7 +80,7 @@ function modulesKey() {
 /** Identifies the sources of dist/: each file with its size and time, the compiler and its options. */
 function distKey({ folders }) {
   const files = [join(root, 'tsconfig.json'), ...folders.flatMap((folder) => filesBelow(join(root, folder), '.ts'))]
-  const lines = [...files, BUNDLER, ...filesBelow(join(root, PAGE), '')].map((path) => {
+  const lines = [...files, ...LAST_STEPS, ...filesBelow(join(root, PAGE), '')].map((path) => {
     const { size, mtimeMs } = statSync(path)
     return `${path} ${size} ${mtimeMs}\n`
   })
@@ -144,12 +134,11 @@ function compile(scope) {
     const done = spawnSync(process.execPath, [compiler, '-p', project], { cwd: root, stdio: ['ignore', 2, 2] })
     if (done.status !== 0) throw new SetupError('the sources do not compile; the errors are above')
   }
-  const embedded = spawnSync(process.execPath, [BUNDLER], { stdio: ['ignore', 2, 2] })
-  if (embedded.status !== 0)
-    throw new SetupError("the library's thread or the commands cannot be bundled; the errors are above")
-  const assetsIn = (folder) => ['.css', '.svg'].flatMap((ending) => filesBelow(join(folder, PAGE), ending))
-  for (const old of assetsIn(join(root, 'dist'))) rmSync(old)
-  for (const path of assetsIn(root)) cpSync(path, join(root, 'dist', relative(root, path)))
+  removeOrphans()
+  for (const script of LAST_STEPS) {
+    const done = spawnSync(process.execPath, [script], { stdio: ['ignore', 2, 2] })
+    if (done.status !== 0) throw new SetupError(`${relative(root, script)} has failed; the errors are above`)
+  }
 }
 
 /** Removes compiled files whose source no longer exists, so that deleted tests do not run. */

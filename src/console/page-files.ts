@@ -12,8 +12,8 @@ import { commandName } from '../platform/base/installation.ts'
 
 const FOLDER = join(import.meta.dirname, 'page')
 const SHARED_FOLDER = join(import.meta.dirname, '../protocol/display')
-const LIBRARIES = ['preact', 'preact/hooks', 'preact/jsx-runtime', '@preact/signals', '@preact/signals-core']
-const FONT = '@fontsource-variable/source-serif-4/files/source-serif-4-latin-wght'
+/** scripts/page.mjs copies these and the fonts into the page's folder. */
+export const LIBRARIES = ['preact', 'preact/hooks', 'preact/jsx-runtime', '@preact/signals', '@preact/signals-core']
 const TYPES: Readonly<Record<string, string>> = {
   '.js': 'text/javascript; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
@@ -31,7 +31,7 @@ export function pageFiles(): PageFiles {
 
 function load(): PageFiles {
   const files = new Map<string, { type: string; bytes: Buffer }>()
-  const add = (path: string, source: string | URL): void => {
+  const add = (path: string, source: string): void => {
     const type = TYPES[extname(path)]
     if (type !== undefined) files.set(path, { type, bytes: readFileSync(source) })
   }
@@ -39,9 +39,6 @@ function load(): PageFiles {
   const own = readdirSync(FOLDER, { recursive: true, encoding: 'utf8' }).map((path) => path.split(sep))
   for (const parts of own.sort((a, b) => a.length - b.length)) add(parts.join('/'), join(FOLDER, ...parts))
   for (const name of readdirSync(SHARED_FOLDER)) add(`lib/display/${name}`, join(SHARED_FOLDER, name))
-  for (const name of LIBRARIES) add(`lib/${name}.js`, new URL(import.meta.resolve(name)))
-  for (const style of ['normal', 'italic'])
-    add(`lib/serif-${style}.woff2`, new URL(import.meta.resolve(`${FONT}-${style}.woff2`)))
 
   const imports = Object.fromEntries(LIBRARIES.map((name) => [name, `/page/lib/${name}.js`]))
   // A browser resolves the page's relative imports of the shared folder to `/protocol/display/`.

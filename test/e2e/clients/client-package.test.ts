@@ -1,8 +1,8 @@
 /**
  * Tests both packages as users get them, outside the checkout. `compasso-cluster` comes from `npm pack`, in a project
- * and globally, and from git; each starts a cluster. `compasso-client` is installed without its optional peers.
- * A TypeScript project compiles, and every example in the client's README prints what the page shows. The dependencies
- * come from npm's cache or its registry, in the versions that users get.
+ * and globally, and from git; each starts a cluster and runs a job. `compasso-client` is installed without its optional
+ * peers. A TypeScript project compiles, and every example in the client's README prints what the page shows. The
+ * dependencies come from npm's cache or its registry, in the versions that users get.
  */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
@@ -24,6 +24,8 @@ import { delimiter, join, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import * as library from '../../../src/client/client.ts'
+import { endProcess } from '../../support/child.ts'
+import { makeRepository, USER_ENV as shell } from '../../support/clients/installing.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
 
@@ -38,14 +40,6 @@ const light = join(home, 'light client')
 const fromGit = join(home, 'from-git')
 const elsewhere = join(home, 'elsewhere')
 const prefix = join(home, 'global')
-/** The variables of a user's shell: without those of the npm that runs this test. */
-const shell: NodeJS.ProcessEnv = {
-  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('npm_'))),
-  PATH: process.env
-    .PATH!.split(delimiter)
-    .filter((folder) => !folder.includes('node_modules/.bin'))
-    .join(delimiter),
-}
 
 let files: string[]
 let cluster: Cluster
@@ -95,15 +89,9 @@ async function installClient(): Promise<void> {
   await install(light, `./${filename}`)
 }
 
-/** The repository has the checkout's files as they are, committed or not. It lacks the tests, to compile sooner. */
 async function installFromGit(): Promise<void> {
   const repository = join(home, 'repository.git')
-  await run('git', ['init', '--quiet', '--bare', repository])
-  const git = (...words: string[]): Promise<unknown> =>
-    run('git', ['--git-dir', repository, '--work-tree', root, ...words], { cwd: root })
-  const manifests = ['package.json', 'package-lock.json', 'tsconfig.json', '.npmrc', '.gitignore']
-  await git('add', ...manifests, '.env.example', 'bin', 'docs', 'scripts', 'src')
-  await git('-c', 'user.name=test', '-c', 'user.email=test@example.org', 'commit', '--no-gpg-sign', '-m', 'Test')
+  await makeRepository(repository)
   await install(fromGit, `git+file://${repository}`)
 }
 
@@ -145,6 +133,10 @@ test('the package contains only the files that it needs', () => {
       ),
   )
   assert.deepEqual(strange, [])
+  assert.deepEqual(
+    files.filter((path) => /\.(map|tsbuildinfo)$/.test(path)),
+    [],
+  )
   const declarations = files.filter((path) => path.endsWith('.d.ts'))
   assert.ok(declarations.length <= 50, `${declarations.length} declarations`)
   assert.deepEqual(
@@ -302,7 +294,7 @@ const WAYS = [
 ]
 
 for (const { way, cwd, command, links } of WAYS)
-  test(`installed ${way}, it starts a cluster, gives hints that work, and keeps its data out of git`, async (t) => {
+  test(`installed ${way}, it runs a job on its own cluster, gives hints that work, and keeps its data out of git`, async (t) => {
     const size = { REPLICAS: '1', BOTS: '0' }
     const offset = await freeOffset(size)
     // npx too runs the command with its links in PATH.
@@ -333,9 +325,16 @@ for (const { way, cwd, command, links } of WAYS)
     assert.ok(named.length > 1)
     for (const path of named) assert.ok(existsSync(resolve(cwd, path)), `${path} does not exist`)
 
+    const type = async (...words: string[]): Promise<string> =>
+      (await run('compasso', words, { cwd, env, timeout: LIMIT_MS })).stdout
+    await type('queue', 'set', 'shouts')
+    const worker = spawn('compasso', ['work', 'shouts', '--', 'tr', 'a-z', 'A-Z'], { cwd, env, stdio: 'ignore' })
+    const result = await type('enqueue', 'shouts', '"hello"', '--wait').finally(() => endProcess(worker, 'SIGTERM'))
+    assert.match(result, /HELLO/)
+
     const page = await fetch(`http://127.0.0.1:${8080 + offset}`, { headers: { accept: 'text/html' } })
     assert.ok((await page.text()).includes(`name="command" content="${encodeURIComponent(command)}"`))
-    for (const file of ['main.js', 'all.css', 'icon.svg', 'lib/preact.js'])
+    for (const file of ['main.js', 'all.css', 'icon.svg', 'lib/preact.js', 'lib/serif-normal.woff2'])
       assert.equal((await fetch(`http://127.0.0.1:${8080 + offset}/page/${file}`)).status, 200, file)
     assert.ok(existsSync(join(cwd, 'data', 'keys', 'cluster.json')))
     assert.equal((await run('git', ['status', '--porcelain', 'data'], { cwd })).stdout, '')

@@ -16,6 +16,6 @@ export function runBundle(folder: string): Promise<void> {
     if (flags === '--expose-gc') setFlags(flags)
   }
   if (process.env.KEEP_COMPILED === '1') process.on('exit', () => storeCode(filename, script))
-  const host = { load: (url: string) => import(url), resolve: (name: string) => import.meta.resolve(name) }
+  const host = { load: (url: string) => import(url) }
   return script.runInThisContext()(require, host)
 }

@@ -52,7 +52,6 @@ const asScript: Plugin = {
       const contents = readFileSync(path, 'utf8')
         .replaceAll('import.meta.dirname', JSON.stringify(dirname(place)))
         .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(place).href))
-        .replaceAll('import.meta.resolve', 'host.resolve')
         // A method may have the name `import` too.
         .replaceAll(/(?<![.\w])import\((?!['"]|[\w, =]*\) \{)/g, 'host.load(')
       return { contents }
