@@ -6,8 +6,9 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, posix } from 'node:path'
+import { join } from 'node:path'
 import { writeCommonJs } from './commonjs.mjs'
+import { packedReadme } from './readme.mjs'
 import { npmCommand, root, setup } from './setup.mjs'
 import { copyLibrary, LIBRARY, writeDeclarations } from './types.mjs'
 
@@ -27,7 +28,7 @@ const imports = [...copyLibrary(join(root, 'dist'), join(folder, 'dist'), '.js')
 writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifestFor(imports), null, 2)}\n`)
 await writeCommonJs(folder, [LIBRARY])
 cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'))
-writeFileSync(join(folder, 'README.md'), packedReadme())
+writeFileSync(join(folder, 'README.md'), packedReadme('clients/node'))
 
 // npm runs a script in the checkout, but the paths in the arguments are relative to the caller's folder.
 const cwd = process.env.npm_lifecycle_event === 'pack:client' ? process.env.INIT_CWD : undefined
@@ -35,17 +36,6 @@ const [command, ...first] = npmCommand()
 const done = spawnSync(command, [...first, 'pack', folder, ...process.argv.slice(2)], { cwd, stdio: 'inherit' })
 if (done.error !== undefined) throw done.error
 process.exitCode = done.status ?? 1
-
-/**
- * The package does not contain the manual, so each link to another file becomes that file's path in the repository.
- * @returns {string}
- */
-function packedReadme() {
-  return readFileSync(join(root, 'clients', 'node', 'README.md'), 'utf8').replace(
-    /\[([^[\]]+)\]\((\.\.\/[^)]+)\)/g,
-    (_link, text, target) => `${text} (\`${posix.join('clients/node', target)}\`)`,
-  )
-}
 
 /**
  * Derives the client's package.json from that of the cluster.

@@ -42,6 +42,7 @@ export const TESTS_OF: Readonly<Record<string, readonly string[]>> = {
   'examples/outbox/': ['e2e/hosts/postgres'],
   'scripts/': ['e2e/hosts/javascript', 'e2e/operating/first-build', 'e2e/clients/client-package', 'docker/container'],
   'scripts/container': ['docker/rabbitmq-image', 'docker/surroundings'],
+  'scripts/release.mjs': ['docker/artifacts'],
   'sim/': ['sim/', 'mutants/'],
   'test/vectors/': ['e2e/operating/upgrade', 'e2e/operating/old-features'],
   Dockerfile: ['docker/'],
