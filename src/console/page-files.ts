@@ -60,7 +60,9 @@ function load(): PageFiles {
 <link rel="preload" href="/page/lib/serif-normal.woff2" as="font" crossorigin>
 ${preloaded.map((url) => `<link rel="modulepreload" href="${url}">`).join('\n')}
 <script type="module" src="/page/main.js"></script>
-<body><noscript>The console needs JavaScript. Programs use POST /rpc and GET /events: see Compasso's docs/reference/http.md.</noscript></body>
+<body><noscript>The console needs JavaScript. Programs use POST /rpc and GET /events: see Compasso's docs/reference/http.md.</noscript>
+<p id="loading">The console is loading. If this text stays, reload the page.
+<span lang="pt-BR">O console está carregando. Se este texto ficar, recarregue a página.</span></p></body>
 </html>
 `
   const policy = [

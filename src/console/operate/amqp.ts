@@ -13,8 +13,11 @@ import { mayAnswer, type Processes } from '../watch/processes.ts'
 const CLOSING = z.strictObject({ id: z.string().max(100) })
 const CALL = z.strictObject({ method: z.string(), path: z.string().max(4000), body: z.unknown().optional() })
 /** The console may be open to everybody, so it reaches no users, policies or messages through the management API. */
-const PAGE_CALLS =
-  /^(GET (vhosts|(exchanges|queues)\/[^/?]+)(\?.*)?|PUT (exchanges|queues)(\/[^/?]+){2}|POST bindings\/[^/?]+\/e\/[^/?]+\/[eq]\/[^/?]+)$/
+const PAGE_CALLS = [
+  /^GET (vhosts|(exchanges|queues|bindings)(\/[^/?]+)?)(\?.*)?$/,
+  /^(GET|PUT|DELETE) (exchanges|queues)(\/[^/?]+){2}(\?if-empty=true)?$/,
+  /^(GET|POST|DELETE) bindings\/[^/?]+\/e\/[^/?]+\/[eq](\/[^/?]+){1,2}$/,
+]
 /** A listener's health port takes few connections, and must have some left for its health check. */
 const MOST_AT_ONCE = 16
 
@@ -55,10 +58,10 @@ export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { door
   })
   app.post('/amqp/api', async (request) => {
     const [call, visitor] = [readQuery(CALL, request.body), visitors.get(request)]
-    if (!PAGE_CALLS.test(`${call.method} ${call.path}`))
+    if (!PAGE_CALLS.some((allowed) => allowed.test(`${call.method} ${call.path}`)))
       throw new HttpError(
         400,
-        'the console only lists and adds queues, exchanges and bindings; use the management port',
+        'the console only lists, adds and removes queues, exchanges and bindings; use the management port',
       )
     // A caller who is no visitor has all rights.
     const as = { user: visitor?.name ?? userOf(request), isDefined: visitor !== undefined }

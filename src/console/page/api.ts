@@ -1,6 +1,7 @@
 /** Requests from the page to the gateway. */
 import type { Reason } from '../../protocol/errors.ts'
 import { parseKeepingPayloads } from './payloads.ts'
+import { inPortuguese } from './refusals.ts'
 import { t } from './words.ts'
 
 /** A request failed. `code` is the cluster's error code, `http_<status>`, `unreachable`, or `stale`. */
@@ -12,6 +13,17 @@ export class ApiError extends Error {
     super(message)
     this.code = code
     this.reason = reason
+  }
+}
+
+/** The cluster has refused a request. `description` is its English text, and `message` is in the page's language. */
+export class Refusal extends ApiError {
+  readonly description: string
+
+  constructor(code: string, description: string, reason?: Reason) {
+    super(code, description, reason)
+    this.description = description
+    Object.defineProperty(this, 'message', { get: () => t(description, inPortuguese(code, description)) })
   }
 }
 
@@ -36,7 +48,7 @@ export async function request<Answer>(path: string, body?: unknown, headers: Rec
     .catch(() => undefined)
   if (response === null || answer === undefined)
     throw new ApiError('unreachable', t('the console does not answer', 'o console não responde'))
-  if (!response.ok) throw new ApiError(`http_${response.status}`, String(answer.error), answer.reason)
+  if (!response.ok) throw new Refusal(`http_${response.status}`, String(answer.error), answer.reason)
   return answer as Answer
 }
 
@@ -59,7 +71,7 @@ export async function call<Result>(method: string, params: object | string = {},
   const response = await request<Response<Result>>('/rpc', body, headers)
   if ('result' in response) return response.result
   const { message, data } = response.error
-  throw new ApiError(data?.code ?? 'internal', data?.description ?? message, data?.reason)
+  throw new Refusal(data?.code ?? 'internal', data?.description ?? message, data?.reason)
 }
 
 /** A new request id. `crypto.randomUUID` would need HTTPS beyond this machine. */

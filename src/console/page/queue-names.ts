@@ -31,17 +31,25 @@ function askOnce(queue: string): void {
     .then(learnNames, () => {})
 }
 
+/** The page writes `#` before a channel's name, so people type it too. */
+export const withoutHash = (typed: string): string => typed.trim().replace(/^#\s*/, '')
+
+/** A browser would hide the spaces at the ends of a name, which AMQP allows. */
+export const visibleName = (name: string): string => name.replace(/^\s+|\s+$/g, (spaces) => '␣'.repeat(spaces.length))
+
 /** Until the console has told the name, and for a deleted queue, it is what stands before the hash. */
 export function shownName(native: string): string {
   const [, vhost = '/', beginning] = HASHED.exec(native) ?? []
   if (beginning === undefined) return native
   const amqp = amqpNames.value.get(native)
   if (amqp === undefined) askOnce(native)
-  return `${amqp?.name ?? beginning} (${amqp?.vhost ?? vhost})`
+  return `${visibleName(amqp?.name ?? beginning)} (${amqp?.vhost ?? vhost})`
 }
+
+export const linkToAmqpQueue = ({ vhost, name }: AmqpName): string =>
+  `${linkTo('queues', name)}?vhost=${encodeURIComponent(vhost)}`
 
 export function linkToQueue(native: string): string {
   const amqp = amqpNames.value.get(native)
-  if (amqp === undefined) return linkTo('queues', native)
-  return `${linkTo('queues', amqp.name)}?vhost=${encodeURIComponent(amqp.vhost)}`
+  return amqp === undefined ? linkTo('queues', native) : linkToAmqpQueue(amqp)
 }

@@ -87,7 +87,7 @@ const searchedText = ({ queue, amqp }: NamedQueue): string =>
 
 function overviewOf(reading: Reading, recorder: Recorder, query: z.output<typeof QUERY>): QueueOverview {
   const { at, stale, queues } = reading
-  const filter = query.filter.normalize().toLowerCase()
+  const filter = query.filter.trim().normalize().toLowerCase()
   const matching = filter === '' ? queues : queues.filter((view) => searchedText(view).includes(filter))
   const troubled = queues.filter(({ troubles }) => troubles.length > 0)
   const isFailing = (view: QueueView): boolean => {
@@ -97,8 +97,10 @@ function overviewOf(reading: Reading, recorder: Recorder, query: z.output<typeof
       points.every(({ figures: [, , , done] }) => done === 0)
     )
   }
-  const sums = [...OPEN_STATES, 'done', 'failed', 'dropped'] as const
-  const totals = Object.fromEntries(sums.map((count) => [count, queues.reduce((sum, view) => sum + view[count], 0)]))
+  const sums = [...OPEN_STATES, 'parked', 'diverged', 'done', 'failed', 'dropped'] as const
+  const totals = Object.fromEntries(
+    sums.map((count) => [count, queues.reduce((sum, view) => sum + (view[count] ?? 0), 0)]),
+  )
   return {
     at,
     stale,

@@ -2,7 +2,7 @@
 
 import type { AmqpName } from '../../protocol/console/amqp.ts'
 import type { JudgedQueue } from '../../services/queues/troubles/list.ts'
-import type { OpenState } from '../../services/queues/view.ts'
+import type { OpenState, QueueView } from '../../services/queues/view.ts'
 import type { Point } from './history.ts'
 
 /** A queue with a hashed name has `amqp`. */
@@ -11,7 +11,7 @@ export type NamedQueue = JudgedQueue & { amqp?: AmqpName }
 /** `failing` means that attempts have failed in the last two minutes, and that none has succeeded. */
 export type SeenQueue = NamedQueue & { failing: boolean }
 
-export type Totals = Record<OpenState | 'done' | 'failed' | 'dropped', number> & { counted: boolean }
+export type Totals = Pick<QueueView, OpenState | 'parked' | 'diverged' | 'done' | 'failed' | 'dropped' | 'counted'>
 
 export type QueueOverview = {
   /** When the queues were read. */

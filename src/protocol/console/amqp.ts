@@ -50,6 +50,9 @@ export type AmqpQueue = {
   owner: string | null
 }
 
+/** A queue whose messages are in the cluster, which also counts them. */
+export type AmqpReplicated = AmqpName & { consumers: number }
+
 export type AmqpExchange = {
   vhost: string
   name: string
@@ -86,6 +89,7 @@ export type AmqpUnroutable = {
 export type AmqpRows = {
   connections: AmqpConnection
   consumers: AmqpConsumer
+  replicated: AmqpReplicated
   queues: AmqpQueue
   exchanges: AmqpExchange
   bindings: AmqpBinding

@@ -1,4 +1,4 @@
-/** The console adds a queue, an exchange and a binding, with the rights of its login. */
+/** The console adds and removes a queue, an exchange and a binding, with the rights of its login. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -67,4 +67,18 @@ test('a queue, an exchange and a binding from the console carry a message', { sk
   // This user may not list the accounts, which must not hide its channels.
   await page.evaluate(`location.hash = '#messages'`)
   await shows(page, '.messages nav', `${QUEUE} (shop)`)
+
+  // The listener's report is not for this user, but the lists of what it may add are.
+  await page.evaluate(`location.hash = '#amqp'`)
+  for (const [list, name, outcome] of [
+    ['bindings', 'ana.events', 'Unbound'],
+    ['exchanges', 'ana.events', 'Deleted: ana.events.'],
+    ['replicated', QUEUE, `Deleted: ${QUEUE}.`],
+  ] as const) {
+    const row = page.locator(`.amqp-${list} tr`, { hasText: name })
+    await row.getByRole('button').click()
+    await page.click('dialog button.bad')
+    await shows(page, '.amqp > output', outcome)
+    await row.waitFor({ state: 'detached' })
+  }
 })

@@ -101,7 +101,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await shows(page, '.queue-job li', 'postponed with its key until')
     await shows(page, '.queue-jobs', 'its key is held until')
     await page.goto(`${consoleUrl(cluster)}/#queues/waits`)
-    await page.getByRole('link', { name: '1 parked' }).click()
+    await page.getByRole('button', { name: '1 parked' }).click()
     await shows(page, '.queue-jobs h2', 'Jobs: parked')
     await shows(page, '.queue-jobs', `signal “${ERROR}”`)
     await page.locator('.queue-jobs a', { hasText: id }).click()
@@ -187,7 +187,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     await rows(0)
     await page.getByRole('spinbutton', { name: 'Nº da tarefa' }).fill('999999')
     await page.keyboard.press('Enter')
-    await shows(page, '.queue-job .notice', 'has no job 999999')
+    await shows(page, '.queue-job .notice', 'não tem a tarefa 999999')
   })
 
   test('the search finds a queue beyond the first page, and an unknown name is told', async (t) => {

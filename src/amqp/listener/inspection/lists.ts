@@ -7,7 +7,15 @@ import { forEachInSlices } from '../slices.ts'
 import { listUnroutable } from '../unroutable.ts'
 import type { Vhost } from '../vhost.ts'
 import type { Vhosts } from '../vhosts.ts'
-import { bindingRows, type Clients, connectionRows, consumerRows, exchangeRows, memoryQueueRows } from './rows.ts'
+import {
+  bindingRows,
+  type Clients,
+  connectionRows,
+  consumerRows,
+  exchangeRows,
+  memoryQueueRows,
+  replicatedQueueRows,
+} from './rows.ts'
 
 type Kind<Row> = {
   rows(vhosts: Vhost[], clients: Clients): Iterable<Row>
@@ -27,6 +35,7 @@ const KINDS: { [Name in AmqpListName]: Kind<AmqpRows[Name]> } = {
     // Consumers that keep up do not change places all the time.
     weight: ({ oldest }) => (oldest === null || oldest.ms < 1000 ? 0 : oldest.ms),
   },
+  replicated: { rows: replicatedQueueRows, texts: ({ name }) => [name], weight: () => 0 },
   queues: {
     rows: memoryQueueRows,
     texts: ({ name, owner }) => [name, owner ?? ''],

@@ -6,6 +6,7 @@ import type {
   AmqpConsumer,
   AmqpExchange,
   AmqpQueue,
+  AmqpReplicated,
 } from '../../../protocol/console/amqp.ts'
 import { LASTING_MS } from '../../../services/queues/troubles/list.ts'
 import { REPLY_TO } from '../channels/context.ts'
@@ -14,6 +15,7 @@ import type { Listener } from '../listener.ts'
 import { ClusterStore } from '../queues/cluster-store.ts'
 import { MemoryStore } from '../queues/memory-store.ts'
 import type { Queue } from '../queues/queue.ts'
+import { isHidden } from '../queues/role.ts'
 import { isJob } from '../queues/store.ts'
 import type { Vhost } from '../vhost.ts'
 
@@ -72,6 +74,12 @@ export function* consumerRows(clients: Clients): Iterable<AmqpConsumer> {
         }
       }
   }
+}
+
+export function* replicatedQueueRows(vhosts: readonly Vhost[]): Iterable<AmqpReplicated> {
+  for (const { queues } of vhosts)
+    for (const { vhost, name, store, consumers } of queues.values())
+      if (store instanceof ClusterStore && !isHidden(name)) yield { vhost, name, consumers: consumers.size }
 }
 
 export function* memoryQueueRows(vhosts: readonly Vhost[]): Iterable<AmqpQueue> {

@@ -4,12 +4,11 @@ import type { Command } from 'commander'
 import { LISTENER_LIMITS } from '../../../amqp/listener/limits.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
-import type { AmqpListName } from '../../../protocol/console/amqp.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { addCheck } from './check.ts'
 import { addPolicies } from './policies.ts'
-import { describeClient, printList } from './tables.ts'
+import { describeClient, type PrintedList, printList } from './tables.ts'
 
 const HELP = `
 The lists begin with what needs attention.
@@ -28,7 +27,7 @@ Examples:
   ./compasso amqp close 12-3-k9x2
 `
 
-const LISTS: [command: string, list: AmqpListName, description: string][] = [
+const LISTS: [command: string, list: PrintedList, description: string][] = [
   ['connections', 'connections', 'List the connections.'],
   ['consumers', 'consumers', 'List the consumers, with their oldest unacked message.'],
   ['queues', 'queues', "List the queues in the listener's memory."],
@@ -65,7 +64,7 @@ export function addAmqp(program: Command): void {
   addPolicies(amqp)
 }
 
-async function show(list: AmqpListName, { json, limit, ...filters }: Options): Promise<void> {
+async function show(list: PrintedList, { json, limit, ...filters }: Options): Promise<void> {
   const report = await (await import('../../cluster/amqp.ts')).readReport(loadConfig(), {
     lists: list,
     limit: String(limit),

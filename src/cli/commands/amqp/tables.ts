@@ -10,7 +10,10 @@ const notes = (...all: (string | false)[]): string => all.filter(Boolean).join('
 export const describeClient = ({ id, name, user, address }: AmqpClient): string =>
   `${name || id} (${user} at ${address})`
 
-const LAYOUTS: { [Name in AmqpListName]: Layout<AmqpRows[Name]> } = {
+/** `compasso queues` lists the replicated queues. */
+export type PrintedList = Exclude<AmqpListName, 'replicated'>
+
+const LAYOUTS: { [Name in PrintedList]: Layout<AmqpRows[Name]> } = {
   connections: {
     what: 'connections',
     head: ['id', 'name', 'user', 'address', 'age', 'channels', 'consumers', 'unacked'],
@@ -81,7 +84,7 @@ const LAYOUTS: { [Name in AmqpListName]: Layout<AmqpRows[Name]> } = {
   },
 }
 
-export function printList<Name extends AmqpListName>(name: Name, report: AmqpReport): void {
+export function printList<Name extends PrintedList>(name: Name, report: AmqpReport): void {
   const [{ total, items }, { what, head, cells }] = [report[name] as AmqpList<AmqpRows[Name]>, LAYOUTS[name]]
   if (name === 'unroutable') {
     printTable(['reason', 'dropped'], Object.entries(report.dropped))

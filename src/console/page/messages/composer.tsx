@@ -57,6 +57,7 @@ export function Composer({ place, onSent, onPlaced }: ComposerProps) {
   const send = async (event: Event): Promise<void> => {
     event.preventDefault()
     if (outcome === 'sending') return
+    if (message.trim() === '') return setMessage('')
     const isDirect = 'with' in place
     const params = isDirect ? { src: user.value, dst: place.with, message } : { ...place, user: user.value, message }
     const request = JSON.stringify(params)

@@ -23,6 +23,8 @@ const SHOWN_PAYLOAD = 2000
 
 const authorOf = (message: Message): string => message.user ?? message.src ?? ''
 const shortened = (json: string): string => (json.length > SHOWN_PAYLOAD ? `${json.slice(0, SHOWN_PAYLOAD)}…` : json)
+const textOf = ({ message }: Message) =>
+  message.trim() === '' ? <i class="faint">{t('(empty)', '(vazia)')}</i> : message
 const lastOf = ({ items }: MessagePage): number => items.at(-1)?.n ?? 0
 const plain = (text: string): string => text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
 
@@ -147,7 +149,7 @@ export function Conversation({ place }: { place: MessageTarget }) {
               <time>{timeOf(item.timestamp)}</time>
               <b>{authorOf(item)}</b>
               <p>
-                {shownPayload(item) === undefined ? item.message : <code>{shortened(shownPayload(item)!)}</code>}
+                {shownPayload(item) === undefined ? textOf(item) : <code>{shortened(shownPayload(item)!)}</code>}
                 {item.meta !== undefined && <Meta json={shortened(item.meta)} />}
               </p>
               <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>

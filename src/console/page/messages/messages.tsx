@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
 import { Search } from '../parts.tsx'
 import { usePoll } from '../poll.ts'
-import { shownName } from '../queue-names.ts'
+import { shownName, withoutHash } from '../queue-names.ts'
 import { linkTo, route } from '../route.ts'
 import { lastChannel, user } from '../settings.ts'
 import { number, t } from '../words.ts'
@@ -32,6 +32,9 @@ const askFor =
     }
   }
 
+const matching = (names: readonly string[], filter: string): string[] =>
+  names.filter((name) => name.toLowerCase().includes(filter.toLowerCase()))
+
 export function Messages() {
   const [, kind, name] = route.value
   const [names, setNames] = useState<Record<Service, Names> | null>(null)
@@ -52,12 +55,28 @@ export function Messages() {
   const channel = kind === 'channel' && name ? name : firstChannel
   let place: MessageTarget | null = channel === undefined ? null : { channel }
   if (kind === 'user' && name) place = { user: user.value, with: name }
-  const wanted = filter.trim()
+  const typed = filter.trim()
+  const [channels, users] = [names?.channels.names ?? [], names?.users.names ?? []]
+  const wanted = channels.includes(typed) ? typed : withoutHash(typed)
+  const go = (to: 'channel' | 'user', found: string): void => {
+    location.assign(linkTo('messages', to, found))
+    setFilter('')
+  }
+  /** Enter opens the name that was typed, or else the first that is listed. Only without any does it create one. */
+  const enter = (event: SubmitEvent): void => {
+    event.preventDefault()
+    if (wanted === '' || names === null) return
+    const [someChannel, someUser] = [matching(channels, wanted)[0], matching(users, typed)[0]]
+    if (channels.includes(wanted)) go('channel', wanted)
+    else if (users.includes(typed)) go('user', typed)
+    else if (someChannel !== undefined) go('channel', someChannel)
+    else if (someUser !== undefined) go('user', someUser)
+    else void create()
+  }
   const create = async (): Promise<void> => {
     try {
       await prepare('channel', wanted)
-      location.assign(linkTo('messages', 'channel', wanted))
-      setFilter('')
+      go('channel', wanted)
     } catch (error) {
       setProblem((error as Error).message)
     }
@@ -70,7 +89,9 @@ export function Messages() {
     <div class="messages">
       <h1 class="unseen">{t('Messages', 'Mensagens')}</h1>
       <nav class="menu" aria-label={t('Channels and users', 'Canais e usuários')}>
-        <Search label={t('Find or create…', 'Buscar ou criar…')} value={filter} onInput={type} />
+        <form onSubmit={enter}>
+          <Search label={t('Find or create…', 'Buscar ou criar…')} value={filter} onInput={type} />
+        </form>
         {names !== null && (hasFailed || names.channels.stale || names.users.stale) && (
           <p class="faint">{t('The newest names may be missing.', 'Os nomes mais novos podem estar faltando.')}</p>
         )}
@@ -81,14 +102,14 @@ export function Messages() {
           filter={wanted}
           current={kind === 'user' ? undefined : channel}
         />
-        {wanted !== '' && !names?.channels.names.includes(wanted) && (
+        {wanted !== '' && !channels.includes(wanted) && (
           <button type="button" onClick={create}>
             {t('Create', 'Criar')} #{wanted}
           </button>
         )}
         <output class="bad">{problem}</output>
         <h2>{t('Users', 'Usuários')}</h2>
-        <NameList kind="user" names={names?.users} filter={wanted} current={kind === 'user' ? name : undefined} />
+        <NameList kind="user" names={names?.users} filter={typed} current={kind === 'user' ? name : undefined} />
       </nav>
       {place === null ? (
         <p class="faint">{t('Waiting for the servers…', 'Esperando os servidores…')}</p>
@@ -109,19 +130,19 @@ type NameListProps = {
 function NameList({ kind, names, filter, current }: NameListProps) {
   if (names === undefined) return null
   const most = number(MAX_NAMES)
-  const matching = names.names.filter((name) => name.toLowerCase().includes(filter.toLowerCase()))
-  const more = number(matching.length - MAX_SHOWN)
+  const found = matching(names.names, filter)
+  const more = number(found.length - MAX_SHOWN)
   return (
     <ul>
-      {matching.slice(0, MAX_SHOWN).map((name) => (
+      {found.slice(0, MAX_SHOWN).map((name) => (
         <li key={name}>
           <a href={linkTo('messages', kind, name)} aria-current={name === current ? 'page' : undefined}>
             {kind === 'channel' ? `#${shownName(name)}` : name}
           </a>
         </li>
       ))}
-      {matching.length === 0 && <li class="faint">{t('none', 'nenhum')}</li>}
-      {matching.length > MAX_SHOWN && <li class="faint">{t(`and ${more} more`, `e mais ${more}`)}</li>}
+      {found.length === 0 && <li class="faint">{t('none', 'nenhum')}</li>}
+      {found.length > MAX_SHOWN && <li class="faint">{t(`and ${more} more`, `e mais ${more}`)}</li>}
       {names.isCut && <li class="faint">{t(`among the first ${most} names`, `entre os primeiros ${most} nomes`)}</li>}
     </ul>
   )

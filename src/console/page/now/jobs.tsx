@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { usePoll } from '../poll.ts'
 import { type QueueOverview, readQueues } from '../queues/list.ts'
 import { WorstQueues } from '../queues/troubles.tsx'
-import { countOf, OPEN_STATES, statesNamed, toneOf } from '../queues/words.ts'
+import { countOf, jobsIn, statesNamed, statesOf, toneOf } from '../queues/words.ts'
 import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
 
@@ -25,9 +25,9 @@ export function Jobs() {
         {overview?.counts.all === 0 && t('There are no queues yet.', 'Ainda não há filas.')}
         {overview !== null &&
           overview.counts.all > 0 &&
-          OPEN_STATES.map((state) => (
-            <span key={state} class={overview.totals[state] > 0 ? toneOf(state) : 'faint'}>
-              {statesNamed(state)} <b>{countOf([overview.totals], state)}</b>
+          statesOf(overview.totals).map((state) => (
+            <span key={state} class={jobsIn(overview.totals, state) > 0 ? toneOf(state) : 'faint'}>
+              {statesNamed(state)} <b>{countOf(overview.totals, state)}</b>
             </span>
           ))}
       </p>

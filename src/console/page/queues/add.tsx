@@ -1,7 +1,7 @@
-/** The form that adds a job. It keeps what was typed, and sends the payload as that text, so no digit is lost. */
+/** The form that adds a job. It sends the payload as it was typed, so no digit is lost. */
 import { useRef } from 'preact/hooks'
 import type { QueueView } from '../../../services/queues/view.ts'
-import { ApiError } from '../api.ts'
+import { ApiError, mayHaveArrived } from '../api.ts'
 import { shownName } from '../queue-names.ts'
 import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
@@ -12,14 +12,14 @@ const LONGEST_DELAY_SECONDS = 400 * 86_400
 
 /** @throws {ApiError} if a field is not JSON */
 function paramsOf(channel: string, form: FormData): string {
-  const typed = (name: string): string => String(form.get(name))
+  const typed = (name: string): string => String(form.get(name) ?? '').trim()
   const json = (name: string): string => {
     try {
       JSON.parse(typed(name))
       return `"${name}":${typed(name)}`
     } catch (error) {
       const problem = t(`the ${name} is not JSON`, `o ${name} não é JSON`)
-      throw new ApiError('bad_request', `${problem}: ${(error as Error).message}`)
+      throw new ApiError('bad_request', t(`${problem}: ${(error as Error).message}`, problem))
     }
   }
   const plain = JSON.stringify({
@@ -27,9 +27,9 @@ function paramsOf(channel: string, form: FormData): string {
     priority: Number(typed('priority')) || undefined,
     delay_ms: Number(typed('delay')) * 1000 || undefined,
     key: typed('key') || undefined,
-    dedupe: form.get('id') ?? undefined,
+    dedupe: form.has('id') ? typed('id') : undefined,
   })
-  const exact = typed('meta').trim() === '' ? ['payload'] : ['payload', 'meta']
+  const exact = typed('meta') === '' ? ['payload'] : ['payload', 'meta']
   return `{${exact.map(json).join(',')},${plain.slice(1)}`
 }
 
@@ -48,10 +48,19 @@ export function AddJob({ queue: { queue, channel, workflow } }: { queue: QueueVi
       throw error
     }
   })
+  const open = (): void => {
+    const { outcome } = sending
+    // A job that may have arrived must be sent again as it was, or it could be added twice.
+    if (outcome === null || (outcome !== 'sending' && !mayHaveArrived(outcome))) {
+      dialog.current!.querySelector('form')!.reset()
+      sending.forgetError()
+    }
+    dialog.current!.showModal()
+  }
   const title = t('Add a job', 'Adicionar uma tarefa')
   return (
     <>
-      <button type="button" aria-haspopup="dialog" onClick={() => dialog.current!.showModal()}>
+      <button type="button" aria-haspopup="dialog" onClick={open}>
         {title}
       </button>
       <dialog ref={dialog} aria-labelledby="add-title">

@@ -142,7 +142,10 @@ async function readSent(queue: string, channel: string, n: number): Promise<Sent
 
 export function Job({ queue: { queue, channel, workflow }, n }: { queue: QueueView; n: number }) {
   const heading = useRef<HTMLHeadingElement>(null)
-  useLayoutEffect(() => heading.current!.focus(), [])
+  useLayoutEffect(() => {
+    heading.current!.focus({ preventScroll: true })
+    heading.current!.scrollIntoView()
+  }, [])
   const [trail, setTrail] = useState<number[]>([])
   const reading = useJobHistory(queue, n, workflow ? (trail.at(-1) ?? 0) : null)
   const sent = useReading<SentPage>(

@@ -1,7 +1,6 @@
 /** A page of a queue's open or finished jobs, or those that a search has found. */
 import { useRef, useState } from 'preact/hooks'
 import type { JobPage } from '../../../services/queues/reads/reads.ts'
-import type { OpenState } from '../../../services/queues/view.ts'
 import { type ApiError, call } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkWithin, param } from '../route.ts'
@@ -10,17 +9,22 @@ import { Actions, dropOf, ifStillDead, retryOf } from './actions.tsx'
 import { DeadGroups } from './dead.tsx'
 import { JobTable, type Row } from './job-table.tsx'
 import type { SeenQueue } from './list.ts'
-import { Pager } from './pager.tsx'
+import { Pager, useRetreat } from './pager.tsx'
 import { Found, SearchBox } from './search.tsx'
-import { statesNamed } from './words.ts'
+import { type CountedState, statesNamed } from './words.ts'
 
 const PAGE = 25
 
 /** Null stands for all open jobs. */
-export type Shown = OpenState | 'parked' | 'finished' | null
+export type Shown = CountedState | 'finished' | null
 
 type Cursor = number | string
 type Rows = Answer & { rows: Row[]; next: Cursor | null }
+
+function filterOf(shown: Shown): object {
+  if (shown === 'parked' || shown === 'diverged') return { state: 'delayed', [shown]: true }
+  return { state: shown, ...(shown === 'delayed' && { plain: true }) }
+}
 
 /** Payloads and finished jobs cost a server reads of its files, so they are asked for only when they are new. */
 function useRows(queue: SeenQueue, shown: Shown, cursor: Cursor | undefined): Reading<Rows> {
@@ -28,8 +32,7 @@ function useRows(queue: SeenQueue, shown: Shown, cursor: Cursor | undefined): Re
   closed.current = queue.done + queue.dropped
   const last = useRef<{ cursor: Cursor | undefined; closed: number; page: Rows } | null>(null)
   const ask = async (previews: boolean): Promise<Rows> => {
-    const open = shown === 'parked' ? { state: 'delayed', parked: true } : { state: shown }
-    const which = shown === 'finished' ? { finished: true, older: cursor } : { ...open, after: cursor }
+    const which = shown === 'finished' ? { finished: true, older: cursor } : { ...filterOf(shown), after: cursor }
     const page = await call<Answer & JobPage>('queue.jobs', {
       queue: queue.queue,
       ...which,
@@ -59,15 +62,15 @@ type Props = { queue: SeenQueue; shown: Shown; chosen: number | null }
 
 export function Jobs({ queue, shown, chosen }: Props) {
   const [round, setRound] = useState(0)
-  const text = shown === null ? param('search') : ''
+  const text = param('search')
   return (
     <div>
-      <SearchBox onSearch={() => setRound(round + 1)} />
+      <SearchBox state={shown} onSearch={() => setRound(round + 1)} />
       {shown === 'dead' && <DeadGroups queue={queue} />}
       {text === '' ? (
         <Listed key={shown} queue={queue} shown={shown} chosen={chosen} />
       ) : (
-        <Found key={`${round} ${text}`} queue={queue.queue} text={text} chosen={chosen} />
+        <Found key={`${round} ${text}`} queue={queue} text={text} chosen={chosen} />
       )}
     </div>
   )
@@ -77,6 +80,7 @@ function Listed({ queue, shown, chosen }: Props) {
   const [trail, setTrail] = useState<Cursor[]>([])
   const reading = useRows(queue, shown, trail.at(-1))
   const { rows = [], next = null } = reading.value ?? {}
+  useRetreat(reading.value && { rows: rows.length, next }, trail, setTrail)
   const name = queue.queue
   const title = shown === null ? t('Open jobs', 'Tarefas abertas') : `${t('Jobs', 'Tarefas')}: ${statesNamed(shown)}`
   const [older, newer] = [t('Older', 'Anteriores'), t('Newer', 'Seguintes')]
@@ -91,12 +95,22 @@ function Listed({ queue, shown, chosen }: Props) {
         <h2>{title}</h2>
         {queue.workflow ? <OpenById queue={name} /> : <OpenByNumber queue={name} />}
       </div>
+      {shown === 'parked' && (
+        <p class="lead">
+          {t(
+            'A parked job sleeps, or waits for a signal or a step.',
+            'Uma tarefa estacionada dorme, ou espera um sinal ou uma etapa.',
+          )}
+        </p>
+      )}
       <Status of={reading} />
       {rows.length > 0 && <JobTable queue={name} rows={rows} chosen={chosen} />}
       {reading.value?.rows.length === 0 && (
         <p class="lead">
           {next === null
-            ? t('None here.', 'Nenhuma aqui.')
+            ? trail.length === 0
+              ? t('None here.', 'Nenhuma aqui.')
+              : t('There are no further ones.', 'Não há outras.')
             : t(
                 'None in this part of the queue. There may be some in the next.',
                 'Nenhuma nesta parte da fila. Pode haver na próxima.',
@@ -141,7 +155,11 @@ function OpenById({ queue }: { queue: string }) {
     const address = location.hash
     setProblem('')
     try {
-      const { n } = await call<{ n: number }>('queue.job', { queue, dedupe: id })
+      const find = (dedupe: string) => call<{ n: number }>('queue.job', { queue, dedupe })
+      // A pasted id often has a space at its end, but a program may also have given it one.
+      const { n } = await find(id).catch((error) =>
+        [id, ''].includes(id.trim()) ? Promise.reject(error) : find(id.trim()),
+      )
       // Whoever has gone elsewhere meanwhile is not brought back.
       if (location.hash === address) location.assign(linkWithin('queues', queue, n))
     } catch (error) {

@@ -1,4 +1,4 @@
-import { useRef } from 'preact/hooks'
+import { useLayoutEffect, useRef } from 'preact/hooks'
 import { t } from '../words.ts'
 
 type Props<Cursor> = {
@@ -7,6 +7,27 @@ type Props<Cursor> = {
   next: Cursor | null
   onChange(trail: Cursor[]): void
   labels?: [back: string, on: string]
+}
+
+/**
+ * Turns back when the last page loses its last row, until a page has rows or is the first.
+ * @param page null while it is being read
+ */
+export function useRetreat<Cursor>(
+  page: { rows: number; next: Cursor | null } | null,
+  trail: Cursor[],
+  onChange: (trail: Cursor[]) => void,
+): void {
+  /** The length of the longest trail from which to turn back. A page that was empty when it was opened stays. */
+  const filled = useRef(0)
+  useLayoutEffect(() => {
+    if (page === null) return
+    if (page.rows > 0) filled.current = trail.length
+    else if (page.next === null && trail.length > 0 && trail.length <= filled.current) {
+      filled.current = trail.length - 1
+      onChange(trail.slice(0, -1))
+    }
+  })
 }
 
 export function Pager<Cursor>({ trail, next, onChange, labels }: Props<Cursor>) {

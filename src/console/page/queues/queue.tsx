@@ -14,19 +14,20 @@ import { Schedules } from './schedules.tsx'
 import { factsOfSettings } from './settings.tsx'
 import { Trends } from './trends.tsx'
 import { Troubles } from './troubles.tsx'
-import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, parkedNamed, statesNamed, toneOf } from './words.ts'
+import { countOf, jobsIn, leaseAgeOf, oldestOf, statesNamed, statesOf, toneOf } from './words.ts'
 
 export function Queue({ queue, overview, job }: { queue: SeenQueue; overview: QueueOverview; job: number | null }) {
+  // A search covers all states.
+  const chosen = param('search') === '' ? param('state') : ''
   const counts = [
-    ...OPEN_STATES.map((state) => ({
+    ...statesOf(queue, chosen).map((state) => ({
       state,
-      tone: queue[state] === 0 ? 'faint' : toneOf(state),
-      count: countOf([queue], state),
+      tone: jobsIn(queue, state) === 0 ? 'faint' : toneOf(state),
+      count: countOf(queue, state),
     })),
     { state: 'finished' as const, tone: 'faint', count: number(queue.done + queue.dropped) },
   ]
-  const shown: Shown =
-    [...counts.map(({ state }) => state), 'parked' as const].find((state) => state === param('state')) ?? null
+  const shown: Shown = counts.find(({ state }) => state === chosen)?.state ?? null
   return (
     <>
       <Actions actions={[pauseOf(queue), purgeOf(queue)]}>
@@ -44,7 +45,7 @@ export function Queue({ queue, overview, job }: { queue: SeenQueue; overview: Qu
             key={state}
             type="button"
             aria-pressed={state === shown}
-            onClick={() => setParams({ state: state === shown ? '' : state })}
+            onClick={() => setParams({ state: state === shown ? '' : state, search: '' })}
           >
             <strong class={tone}>{count}</strong> {statesNamed(state)}
           </button>
@@ -70,7 +71,9 @@ const pauseOf = ({ queue, channel, paused }: SeenQueue): Action => ({
 
 function purgeOf(queue: SeenQueue): Action {
   const counts = list(
-    (['waiting', 'delayed', 'dead'] as const).map((one) => `${countOf([queue], one)} ${statesNamed(one)}`),
+    statesOf(queue)
+      .filter((one) => one !== 'leased')
+      .map((one) => `${countOf(queue, one)} ${statesNamed(one)}`),
   )
   return {
     label: t('Purge', 'Esvaziar'),
@@ -88,7 +91,7 @@ function purgeOf(queue: SeenQueue): Action {
 }
 
 function HoldUps({ queue }: { queue: SeenQueue }) {
-  const { paused, limited_by: limit, parked, held_keys: heldKeys } = queue
+  const { paused, limited_by: limit, held_keys: heldKeys } = queue
   return (
     <>
       {paused && (
@@ -107,15 +110,6 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
                 'Jobs wait because as many are leased as its concurrency allows.',
                 'As tarefas esperam porque a fila atingiu sua concorrência.',
               )}
-        </p>
-      )}
-      {parked !== undefined && (
-        <p class="notice faint">
-          {t(
-            'Delayed jobs that sleep, or wait for a signal or a step:',
-            'Tarefas adiadas que dormem, ou esperam um sinal ou uma etapa:',
-          )}{' '}
-          <a href={`${linkTo('queues', queue.queue)}?state=parked`}>{parkedNamed(parked)}</a>.
         </p>
       )}
       {heldKeys !== undefined && (

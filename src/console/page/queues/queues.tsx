@@ -12,7 +12,7 @@ import { Queue } from './queue.tsx'
 import { Schedules } from './schedules.tsx'
 import { rangeMs, Trends } from './trends.tsx'
 import { blockerNamed, troubleHeadline, troublesNamed } from './troubles.tsx'
-import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, parkedNamed, statesNamed, toneOf } from './words.ts'
+import { countOf, jobsIn, leaseAgeOf, OPEN_STATES, oldestOf, statesNamed, statesOf, toneOf } from './words.ts'
 
 const MAX_WORKERS = 3
 /** A shorter list needs no search. */
@@ -51,8 +51,8 @@ export function Queues() {
       {name === '' && isOnManagementPort() && (
         <p class="lead">
           {t(
-            'A queue appears here when you add it or a program declares it. Temporary queues, exchanges and connections are on the page',
-            'Uma fila aparece aqui quando você a adiciona ou um programa a declara. Filas temporárias, exchanges e conexões estão na página',
+            'A queue appears here when you add it or a program declares it. You can delete it, and find temporary queues, exchanges and connections, on the page',
+            'Uma fila aparece aqui quando você a adiciona ou um programa a declara. Para apagá-la, ou ver filas temporárias, exchanges e conexões, use a página',
           )}{' '}
           <a href={linkTo('amqp')}>AMQP</a>.
         </p>
@@ -79,10 +79,10 @@ function Overview({ overview }: { overview: QueueOverview }) {
   const { at, queues } = overview
   const { all, matching } = overview.counts
   const search = param('filter')
-  const counts = OPEN_STATES.map((state) => ({
+  const counts = statesOf(overview.totals).map((state) => ({
     title: statesNamed(state),
     show: (queue: SeenQueue) => (
-      <span class={queue[state] === 0 ? 'faint' : toneOf(state)}>{countOf([queue], state)}</span>
+      <span class={jobsIn(queue, state) === 0 ? 'faint' : toneOf(state)}>{countOf(queue, state)}</span>
     ),
   }))
   return (
@@ -148,7 +148,6 @@ function remarkOn(queue: SeenQueue): [tone: string, text: string] | null {
   if (queue.limited_by === 'concurrency') return ['faint', t('at its concurrency', 'no limite da concorrência')]
   if (queue.failing && queue.troubles.length === 0) return ['warn', t('failing', 'falhando')]
   if (queue.held_keys !== undefined) return ['faint', t('held keys', 'chaves retidas')]
-  if (queue.parked !== undefined) return ['faint', parkedNamed(queue.parked)]
   const isIdle = OPEN_STATES.every((state) => queue[state] === 0) && queue.workers.length === 0
   return isIdle ? ['faint', t('idle', 'ociosa')] : null
 }

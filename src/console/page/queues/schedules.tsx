@@ -13,7 +13,7 @@ import { linkTo } from '../route.ts'
 import { Table } from '../table.tsx'
 import { ageOf, t, timeOf } from '../words.ts'
 import { readQueuesOf, type SeenQueue } from './list.ts'
-import { Pager } from './pager.tsx'
+import { Pager, useRetreat } from './pager.tsx'
 import { periodOf } from './words.ts'
 
 const PAGE = 10
@@ -32,13 +32,15 @@ export function Schedules({ queue: only }: { queue?: SeenQueue }) {
   const [isUsed, setUsed] = useState(false)
   const after = trail.at(-1)
   const reading = useReading(async () => {
-    const params = { channel, after, search: search.slice(0, LONGEST_SEARCH) || undefined, limit: PAGE }
+    const params = { channel, after, search: search.trim().slice(0, LONGEST_SEARCH) || undefined, limit: PAGE }
     const page = await call<Answer & { schedules?: Schedule[]; next: string | null }>('schedules', params)
     if (page.schedules?.length) setUsed(true)
     return { ...page, queues: await readQueuesOf(only ? [] : (page.schedules ?? []).map((one) => one.channel)) }
   }, [after, search])
-  if (!isUsed) return null
   const { schedules = [], next = null } = reading.value ?? {}
+  const turn = (changed: string[]): void => setPlace({ search, trail: changed })
+  useRetreat(reading.value && { rows: schedules.length, next }, trail, turn)
+  if (!isUsed) return null
   const queueOf = (one: Schedule): string | undefined => only?.queue ?? reading.value?.queues.get(one.channel)
   const targetOf = (one: Schedule) => {
     const queue = queueOf(one)
@@ -91,7 +93,7 @@ export function Schedules({ queue: only }: { queue?: SeenQueue }) {
         )
       })}
       {reading.value !== null && schedules.length === 0 && <p class="lead">{t('None here.', 'Nenhum aqui.')}</p>}
-      <Pager trail={trail} next={next} onChange={(changed) => setPlace({ search, trail: changed })} />
+      <Pager trail={trail} next={next} onChange={turn} />
     </section>
   )
 }

@@ -4,16 +4,19 @@ import type { FoundPage } from '../../../services/queues/view.ts'
 import { type ApiError, call } from '../api.ts'
 import { param, setParams } from '../route.ts'
 import { capitalised, number, t } from '../words.ts'
+import { useFollowed } from './following.ts'
 import { JobTable } from './job-table.tsx'
+import type { SeenQueue } from './list.ts'
 
 /** The search pauses after this many further jobs. */
 const STEP = 25
 const MOST_FOUND = 1000
 
-export function SearchBox({ onSearch }: { onSearch(): void }) {
+/** Choosing a state ends a search, and so empties the box. */
+export function SearchBox({ state, onSearch }: { state: string | null; onSearch(): void }) {
   const current = param('search')
   const [typed, setTyped] = useState(current)
-  useEffect(() => setTyped(current), [current])
+  useEffect(() => setTyped(current), [current, state])
   const submit = (event: SubmitEvent): void => {
     event.preventDefault()
     setParams({ search: typed.trim(), ...(typed.trim() !== '' && { state: '' }) })
@@ -39,17 +42,18 @@ export function SearchBox({ onSearch }: { onSearch(): void }) {
   )
 }
 
-export function Found({ queue, text, chosen }: { queue: string; text: string; chosen: number | null }) {
+export function Found({ queue, text, chosen }: { queue: SeenQueue; text: string; chosen: number | null }) {
   const [{ jobs, next, searched }, setFound] = useState<FoundPage>({ jobs: [], next: null, searched: 0 })
   const [wanted, setWanted] = useState(STEP)
   const [problem, setProblem] = useState<ApiError | null>(null)
+  const rows = useFollowed(queue, jobs, chosen)
   const isComplete = searched === 1
   const isRunning = !isComplete && problem === null && jobs.length < wanted
   useEffect(() => {
     if (!isRunning) return
     let isCurrent = true
     const known = new Set(jobs.map(({ n }) => n))
-    call<FoundPage>('queue:search', { queue, text, before: next }).then(
+    call<FoundPage>('queue:search', { queue: queue.queue, text, before: next }).then(
       (page) => isCurrent && setFound({ ...page, jobs: [...jobs, ...page.jobs.filter(({ n }) => !known.has(n))] }),
       (error: ApiError) => isCurrent && setProblem(error),
     )
@@ -69,8 +73,8 @@ export function Found({ queue, text, chosen }: { queue: string; text: string; ch
       <div class="row queue-actions">
         <output aria-busy={isRunning}>
           {t(
-            `${number(jobs.length)} found, ${share} searched.`,
-            `Encontradas: ${number(jobs.length)}. Busca em ${share}.`,
+            `${number(rows.length)} found, ${share} searched.`,
+            `Encontradas: ${number(rows.length)}. Busca em ${share}.`,
           )}
           {jobs.length >= MOST_FOUND && t(' Use a longer text.', ' Use um texto mais longo.')}
         </output>
@@ -86,11 +90,11 @@ export function Found({ queue, text, chosen }: { queue: string; text: string; ch
           {capitalised(problem.message)}
         </p>
       )}
-      {jobs.length > 0 && <JobTable queue={queue} rows={jobs} chosen={chosen} />}
+      {rows.length > 0 && <JobTable queue={queue.queue} rows={rows} chosen={chosen} />}
       <p class="faint">
         {t(
-          'The search covers open and finished jobs, and shows the state in which it found each. Of a payload above 256 KiB, it sees the first 200 characters.',
-          'A busca cobre tarefas abertas e encerradas, e mostra o estado em que achou cada uma. De um payload acima de 256 KiB, ela vê os primeiros 200 caracteres.',
+          'The search covers open and finished jobs. Of a payload above 256 KiB, it sees the first 200 characters.',
+          'A busca cobre tarefas abertas e encerradas. De um payload acima de 256 KiB, ela vê os primeiros 200 caracteres.',
         )}
       </p>
     </section>

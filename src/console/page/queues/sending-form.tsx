@@ -18,7 +18,7 @@ export function useSending(send: (form: FormData) => Promise<void>): Sending {
     if (outcome === 'sending') return
     setOutcome('sending')
     try {
-      await send(new FormData(event.target as HTMLFormElement))
+      await send(new FormData(event.target as HTMLFormElement, event.submitter))
       setOutcome(null)
     } catch (error) {
       setOutcome(error as ApiError)

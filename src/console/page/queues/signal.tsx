@@ -7,17 +7,16 @@ import { SendingForm, useSending } from './sending-form.tsx'
 import { problemOf, useWriting } from './writing.ts'
 
 /** @throws {ApiError} if the value is not JSON */
-function paramsOf(queue: string, n: number, form: FormData): string {
+function paramsOf(queue: string, n: number, form: FormData, suggested: string): string {
+  const typed = String(form.get('name'))
+  const name = typed === suggested ? typed : typed.trim()
   const value = String(form.get('value')).trim() || 'null'
   try {
     JSON.parse(value)
   } catch (error) {
-    throw new ApiError(
-      'bad_request',
-      `${t('the value is not JSON', 'o valor não é JSON')}: ${(error as Error).message}`,
-    )
+    throw new ApiError('bad_request', t(`the value is not JSON: ${(error as Error).message}`, 'o valor não é JSON'))
   }
-  return `{"value":${value},${JSON.stringify({ queue, n, name: form.get('name') }).slice(1)}`
+  return `{"value":${value},${JSON.stringify({ queue, n, name }).slice(1)}`
 }
 
 const explain = (error: ApiError): string =>
@@ -34,7 +33,7 @@ export function SendSignal({ queue, n, waits }: { queue: string; n: number; wait
   const [suggested, setSuggested] = useState<string | null>(null)
   const [outcome, setOutcome] = useState('')
   const send = async (form: FormData): Promise<void> => {
-    const { taken } = await write<{ taken: boolean }>('queue:signal', paramsOf(queue, n, form))
+    const { taken } = await write<{ taken: boolean }>('queue:signal', paramsOf(queue, n, form, suggested ?? ''))
     setOutcome(
       taken
         ? t('The workflow has the signal.', 'O workflow recebeu o sinal.')

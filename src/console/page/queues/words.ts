@@ -7,6 +7,21 @@ import type { SeenQueue, Totals } from './list.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
 
+/** The servers count parked and diverged jobs among the delayed ones. The page counts them apart. */
+export type CountedState = OpenState | 'parked' | 'diverged'
+
+/** The states to count for these jobs. The two rare ones are left out while no job has them, unless one is chosen. */
+export const statesOf = (jobs: Totals, chosen?: string): CountedState[] => [
+  'waiting',
+  'leased',
+  'delayed',
+  ...(['parked', 'diverged'] as const).filter((state) => jobs[state] || state === chosen),
+  'dead',
+]
+
+export const jobsIn = (jobs: Totals, state: CountedState): number =>
+  state === 'delayed' ? Math.max(0, jobs.delayed - (jobs.parked ?? 0) - (jobs.diverged ?? 0)) : (jobs[state] ?? 0)
+
 type Named = JobHistory['state'] | JobEvent['event'] | 'finished' | 'postponed'
 
 export function stateNamed(state: Named): string {
@@ -42,11 +57,8 @@ export const shownState = ({
   cancelled ? 'cancelled' : diverged ? 'diverged' : parked === undefined ? state : 'parked'
 
 /** The name of a state for several jobs. */
-export const statesNamed = (state: OpenState | 'parked' | 'finished'): string =>
-  stateNamed(state) + (state === 'waiting' ? '' : t('', 's'))
-
-export const parkedNamed = (count: number): string =>
-  `${number(count)} ${count === 1 ? stateNamed('parked') : statesNamed('parked')}`
+export const statesNamed = (state: CountedState | 'finished'): string =>
+  state === 'diverged' ? t('diverged', 'desviadas') : stateNamed(state) + (state === 'waiting' ? '' : t('', 's'))
 
 const TONES: Partial<Record<Named, string>> = {
   leased: 'ask',
@@ -59,11 +71,9 @@ const TONES: Partial<Record<Named, string>> = {
 }
 export const toneOf = (state: Named): string => TONES[state] ?? ''
 
-/** The jobs of some queues together. A queue that has not read all of its past knows only how many wait at least. */
-export function countOf(queues: Totals[], state: OpenState): string {
-  const isLeast = state === 'waiting' && queues.some(({ counted }) => !counted)
-  return `${isLeast ? '≥ ' : ''}${number(queues.reduce((sum, queue) => sum + queue[state], 0))}`
-}
+/** A queue that has not read all of its past knows only how many jobs wait at least. */
+export const countOf = (jobs: Totals, state: CountedState): string =>
+  `${state === 'waiting' && !jobs.counted ? '≥ ' : ''}${number(jobsIn(jobs, state))}`
 
 export const oldestOf = ({ oldest_ms }: QueueView): string => (oldest_ms === 0 ? '–' : ageOf(oldest_ms))
 

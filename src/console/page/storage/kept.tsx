@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { keeperOf } from '../../../protocol/display/files.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { Search } from '../parts.tsx'
-import { shownName } from '../queue-names.ts'
+import { shownName, withoutHash } from '../queue-names.ts'
 import { linkTo } from '../route.ts'
 import { bytes, whole } from '../servers/words.ts'
 import { Table } from '../table.tsx'
@@ -18,7 +18,7 @@ const oldestOf = ({ oldest }: { oldest: Oldest | null }): string => (oldest === 
 
 export function Channels({ report: { channels, moreChannels, surveyed } }: { report: StorageReport }) {
   const [search, setSearch] = useState('')
-  const found = channels.filter(({ channel }) => channel.toLowerCase().includes(search.toLowerCase()))
+  const found = channels.filter(({ channel }) => channel.toLowerCase().includes(withoutHash(search).toLowerCase()))
   // A channel that is held back must not hide behind the last row.
   const shown = found.toSorted((a, b) => Number(b.heldBy !== null) - Number(a.heldBy !== null)).slice(0, MAX_ROWS)
   const all = channels.length + moreChannels

@@ -120,7 +120,7 @@ const MAX_JOBS_VISITED = 25_000
 const MAX_JOBS_READ = 25
 
 export type PageRequest = {
-  [Field in 'previews' | 'meta' | 'finished' | 'parked' | 'diverged']?: boolean | null | undefined
+  [Field in 'previews' | 'meta' | 'finished' | 'parked' | 'diverged' | 'plain']?: boolean | null | undefined
 } & {
   limit?: number | null | undefined
   after?: number | null | undefined
@@ -158,17 +158,18 @@ export const listJobs = readService({
         'only jobs with a higher number, such as `next` of the previous page',
       ),
       previews: flag(`whether each job has the beginning of its payload; a page then has at most ${MAX_JOBS_READ}`),
-      finished: flag('whether to list the done and dropped jobs instead, newest first'),
+      finished: flag('whether to list done and dropped jobs instead, newest first'),
       older: optionalText(20, 'with finished: the value of `older` in the previous page').refine(
         (older) => older == null || OLDER.test(older),
         'must be the value of `older` in the previous page',
       ),
       meta: flag(`whether each open job has its meta; a page then has at most ${MAX_JOBS_READ}`),
-      head: flag('whether to list only the job that is handed out next; `next` is 0 while that is being loaded'),
-      bodies: flag('with previews: whether a JSON body from AMQP is shown as JSON, not as a quoted text'),
-      parked: flag('whether to list only the jobs that are parked'),
-      diverged: flag('whether to list only the workflows whose replay has left its recorded path'),
-      key: optionalText(LIMITS.keyLength, 'only the jobs with this key'),
+      head: flag('whether to list only the job handed out next; `next` is 0 while that loads'),
+      bodies: flag('with previews: whether a JSON body from AMQP is shown as JSON, not quoted'),
+      parked: flag('whether to list only parked jobs'),
+      diverged: flag('whether to list only workflows that left their recorded path'),
+      key: optionalText(LIMITS.keyLength, 'only jobs with this key'),
+      plain: flag('whether to omit parked and diverged jobs'),
     })
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
     .refine(({ finished, parked }) => !finished || !parked, 'give either finished or parked')
@@ -196,6 +197,11 @@ export const listJobs = readService({
 /** For each state that clients see, the tables of packed jobs (idle ones stored as compact rows) that may have it. */
 const PACKED_IN = { waiting: [TIMED, BLOCKED], delayed: [TIMED], leased: [], dead: [DEAD] } as const
 
+function isOfWantedKind(job: OpenJob, { parked, diverged, plain }: PageRequest): boolean {
+  if (job.diverged) return !parked && !plain
+  return job.parked === undefined ? !parked && !diverged : !diverged && !plain
+}
+
 /** @internal */
 export function pageOfLoaded(queue: Queue, request: PageRequest, now: number): JobPage {
   const jobs: OpenJob[] = []
@@ -206,8 +212,7 @@ export function pageOfLoaded(queue: Queue, request: PageRequest, now: number): J
     const job = queue.jobs.get(n)
     const jobView = job && (key === 0 || job.key === key) ? viewJob(queue, job, now) : undefined
     const hasState = jobView !== undefined && (request.state == null || jobView.state === request.state)
-    const isWanted =
-      hasState && (!request.parked || jobView.parked !== undefined) && (!request.diverged || jobView.diverged === true)
+    const isWanted = hasState && isOfWantedKind(jobView, request)
     if (visited++ === MAX_JOBS_VISITED || (isWanted && jobs.length === jobsInPage(request))) return { jobs, next: last }
     if (isWanted) jobs.push(jobView)
     last = n

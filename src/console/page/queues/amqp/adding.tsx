@@ -1,9 +1,13 @@
 /** The forms that add a queue, an exchange and a binding. Each is a request to the management API. */
-import type { VNode } from 'preact'
+import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { ApiError, request } from '../../api.ts'
+import { ApiError, Refusal } from '../../api.ts'
+import { linkToAmqpQueue, visibleName } from '../../queue-names.ts'
+import { linkTo } from '../../route.ts'
 import { capitalised, t } from '../../words.ts'
+import { readQueues } from '../list.ts'
 import { SendingForm, useSending } from '../sending-form.tsx'
+import { manage } from './manage.ts'
 
 type Typed = (field: string) => string
 type Kind = {
@@ -12,10 +16,15 @@ type Kind = {
   /** @param path has the virtual host after its first name */
   requestOf(typed: Typed, given: object): { method: string; path: [string, ...string[]]; body: object }
   /** A declaration also succeeds if the same thing exists. */
-  success(typed: Typed): string
+  success(typed: Typed, vhost: string): ComponentChildren
 }
 
 const EXCHANGE_TYPES = ['direct', 'fanout', 'topic', 'headers', 'x-delayed-message']
+const UNDECLARED = 'undeclared'
+
+/** The first rows of a long list may lack what was added. */
+const linkToList = (list: string, filter: string): string =>
+  `${linkTo('amqp', list)}?${new URLSearchParams({ filter })}`
 
 const KINDS = {
   queue: {
@@ -26,7 +35,11 @@ const KINDS = {
       path: ['queues', typed('name')],
       body: { ...flagsOf(typed), arguments: { ...given, ...(typed('type') && { 'x-queue-type': typed('type') }) } },
     }),
-    success: (typed) => t(`The queue ${typed('name')} is ready.`, `A fila ${typed('name')} está pronta.`),
+    success(typed, vhost) {
+      const [name, isInMemory] = [typed('name'), typed('auto') !== '' && typed('durable') === '']
+      const link = <a href={isInMemory ? linkToList('queues', name) : linkToAmqpQueue({ vhost, name })}>{name}</a>
+      return t(<>The queue {link} is ready.</>, <>A fila {link} está pronta.</>)
+    },
   },
   exchange: {
     title: () => t('Add an exchange', 'Adicionar uma exchange'),
@@ -36,7 +49,10 @@ const KINDS = {
       path: ['exchanges', typed('name')],
       body: { ...flagsOf(typed), type: typed('type'), arguments: given },
     }),
-    success: (typed) => t(`The exchange ${typed('name')} is ready.`, `A exchange ${typed('name')} está pronta.`),
+    success(typed) {
+      const link = <a href={linkToList('exchanges', typed('name'))}>{typed('name')}</a>
+      return t(<>The exchange {link} is ready.</>, <>A exchange {link} está pronta.</>)
+    },
   },
   binding: {
     title: () => t('Add a binding', 'Adicionar um binding'),
@@ -46,18 +62,64 @@ const KINDS = {
       path: ['bindings', 'e', typed('source'), typed('to')[0]!, typed('destination')],
       body: { routing_key: typed('key'), arguments: given },
     }),
-    success: (typed) =>
-      t(
-        `${typed('destination')} is bound to ${typed('source')}.`,
-        `${typed('destination')} está ligada a ${typed('source')}.`,
-      ),
+    success: (typed) => (
+      <>
+        {visibleName(typed('destination'))}{' '}
+        <a href={linkToList('bindings', typed('destination'))}>{t('is bound', 'está ligada')}</a> {t('to', 'a')}{' '}
+        {visibleName(typed('source'))}.
+      </>
+    ),
   },
 } satisfies Record<string, Kind>
 
 const flagsOf = (typed: Typed): object => ({ durable: typed('durable') !== '', auto_delete: typed('auto') !== '' })
 
-const manage = async <Body,>(method: string, path: readonly string[], body?: object): Promise<Body> =>
-  (await request<{ body: Body }>('/amqp/api', { method, path: path.map(encodeURIComponent).join('/'), body })).body
+const NAME_FIELDS = ['name', 'source', 'destination']
+
+/** Spaces around a text are a slip, unless a program has declared that very name and the field suggests it. */
+function typedIn(form: FormData, dialog: HTMLDialogElement): Typed {
+  return (field) => {
+    const text = String(form.get(field) ?? '')
+    const suggested = dialog.querySelector<HTMLInputElement>(`input[name=${field}]`)?.list?.options ?? []
+    if ([...suggested].some(({ value }) => value === text)) return text
+    if (text.trim() !== '' || !NAME_FIELDS.includes(field)) return text.trim()
+    throw new ApiError('bad_request', t('a name needs more than spaces', 'um nome precisa de mais que espaços'))
+  }
+}
+
+/** The listener knows a native queue only after a declaration, which its owner may not want. So the form asks first. */
+async function explainMissing(error: ApiError, vhost: string, queue: string): Promise<never> {
+  const isMissing = error instanceof Refusal && error.description.startsWith('no queue ') && vhost === '/'
+  const native = isMissing ? (await readQueues({ queue }).catch(() => null))?.queues[0] : undefined
+  if (native === undefined) throw error
+  if (native.workflow)
+    throw new ApiError(
+      'bad_request',
+      t(
+        `the destination ${queue} is a queue of workflows, and a message cannot start one.`,
+        `o destino ${queue} é uma fila de workflows, e uma mensagem não inicia um.`,
+      ),
+    )
+  throw new ApiError(
+    UNDECLARED,
+    t(
+      `${queue} is a native queue. Once it is declared as a durable queue, AMQP clients share it with its workers.`,
+      `${queue} é uma fila nativa. Declarada como fila durável, ela é dividida entre clientes AMQP e seus workers.`,
+    ),
+  )
+}
+
+function explain({ code, message }: ApiError): ComponentChildren {
+  if (code !== UNDECLARED) return capitalised(message)
+  return (
+    <>
+      {message}{' '}
+      <button type="submit" name="declare" value="yes">
+        {t('Declare and bind', 'Declarar e ligar')}
+      </button>
+    </>
+  )
+}
 
 /** The names in a list of the API. They only help with typing, so a failure gives none. */
 function useNames(...path: string[]): string[] {
@@ -88,12 +150,13 @@ function argumentsOf(text: string): object {
   throw new ApiError('bad_request', t('the arguments must be a JSON object', 'os argumentos devem ser um objeto JSON'))
 }
 
-export function Adding({ kinds }: { kinds: readonly (keyof typeof KINDS)[] }): VNode {
+export function Adding({ kinds, onOpen }: { kinds: readonly (keyof typeof KINDS)[]; onOpen?(): void }): VNode {
   const [kind, setKind] = useState<Kind | null>(null)
-  const [success, setSuccess] = useState('')
+  const [success, setSuccess] = useState<ComponentChildren>('')
   const open = (chosen: Kind): void => {
     setSuccess('')
     setKind(chosen)
+    onOpen?.()
   }
   return (
     <div class="row amqp-adding">
@@ -108,7 +171,9 @@ export function Adding({ kinds }: { kinds: readonly (keyof typeof KINDS)[] }): V
   )
 }
 
-function Form({ kind, onSuccess, onClose }: { kind: Kind; onSuccess(text: string): void; onClose(): void }): VNode {
+type FormProps = { kind: Kind; onSuccess(text: ComponentChildren): void; onClose(): void }
+
+function Form({ kind, onSuccess, onClose }: FormProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null)
   const [chosen, setChosen] = useState<string | null>(null)
   const listed = useNames('vhosts')
@@ -116,10 +181,13 @@ function Form({ kind, onSuccess, onClose }: { kind: Kind; onSuccess(text: string
   const vhost = chosen ?? vhosts[0]!
   useEffect(() => dialog.current!.showModal(), [])
   const sending = useSending(async (form) => {
-    const typed: Typed = (field) => String(form.get(field) ?? '')
+    const typed = typedIn(form, dialog.current!)
     const { method, path, body } = kind.requestOf(typed, argumentsOf(typed('arguments')))
-    await manage(method, [path[0], vhost, ...path.slice(1)], body)
-    onSuccess(kind.success(typed))
+    if (form.has('declare')) await manage('PUT', ['queues', vhost, typed('destination')], { body: { durable: true } })
+    await manage(method, [path[0], vhost, ...path.slice(1)], { body }).catch((error: ApiError) =>
+      form.has('destination') ? explainMissing(error, vhost, typed('destination')) : Promise.reject(error),
+    )
+    onSuccess(kind.success(typed, vhost))
     dialog.current?.close()
   })
   // The outcome of a request must not be lost with its form.
@@ -131,7 +199,7 @@ function Form({ kind, onSuccess, onClose }: { kind: Kind; onSuccess(text: string
       <SendingForm
         sending={sending}
         waiting={t('Waiting for the listener…', 'Esperando o listener…')}
-        explain={({ message }) => capitalised(message)}
+        explain={explain}
         mayCancel={mayCancel}
         onCancel={() => dialog.current!.close()}
       >

@@ -1,6 +1,7 @@
 /** The page AMQP. `#amqp/consumers` shows more of one list, and `#amqp/consumers/emails` only that of a queue. */
 
 import { Fragment, type VNode } from 'preact'
+import { useState } from 'preact/hooks'
 import type { AmqpAbsence, AmqpConsumer, AmqpReport } from '../../../../protocol/console/amqp.ts'
 import { OF_CLUSTER } from '../../../../protocol/display/troubles.ts'
 import { Remedy, nameOf as troubleNamed } from '../../diagnosis.tsx'
@@ -8,29 +9,32 @@ import { Facts, Search } from '../../parts.tsx'
 import { shownName } from '../../queue-names.ts'
 import { Status } from '../../reading.tsx'
 import { linkWithin, param, route, setParams } from '../../route.ts'
-import { isOnManagementPort } from '../../session.tsx'
 import { ageOf, number, t } from '../../words.ts'
 import { Adding } from './adding.tsx'
-import { nameOf, useClosing } from './closing.tsx'
+import { useAsking } from './asking.tsx'
 import { LIST_NAMES, List } from './lists.tsx'
+import { nameOf } from './removals.ts'
 import { useReport } from './report.ts'
 
 export function Amqp(): VNode {
   const [, chosen, native] = route.value
   const only = LIST_NAMES.find((name) => name === chosen)
   const [names, filter] = [only ? [only] : LIST_NAMES, param('filter')]
-  const reading = useReport({ lists: names.join(), limit: only ? '500' : '10', filter, ...(native && { native }) })
-  const [close, dialogue] = useClosing()
+  const limit = only ? '500' : '10'
+  const reading = useReport({ lists: names.join(), limit, filter: filter.trim(), ...(native && { native }) })
+  // What was added may be what is removed, and the other way round. So each of the two outcomes ends the other.
+  const [removals, setRemovals] = useState(0)
+  const { buttonOf, dialogue, forgetOutcome } = useAsking(() => setRemovals((count) => count + 1))
   const { value } = reading
   const report = value?.state === 'active' ? value : null
-  // Only administrators get the report, but other users of that port may add things too.
-  const canAdd = report !== null || isOnManagementPort()
+  // The buttons stay while the lists are read for another filter.
+  const canAdd = value === null ? reading.problem === null : report !== null
   const first = report?.consumers?.items[0]
   return (
     <div class="amqp">
       {only && <a href={linkWithin('amqp')}>‹ {t('All lists', 'Todas as listas')}</a>}
       <h1>{native ? `AMQP: ${shownName(native)}` : 'AMQP'}</h1>
-      {canAdd && <Adding kinds={['queue', 'exchange', 'binding']} />}
+      {canAdd && <Adding key={removals} kinds={['queue', 'exchange', 'binding']} onOpen={forgetOutcome} />}
       {value !== null && value.state !== 'active' ? (
         <p class="lead">{whyAbsent(value)}</p>
       ) : (
@@ -44,12 +48,14 @@ export function Amqp(): VNode {
       {first?.hung && <Hung consumer={first} />}
       {dialogue}
       {report !== null &&
-        names.map((name) => (
-          <Fragment key={name}>
-            <List name={name} report={report} close={close} more={only ? null : linkWithin('amqp', name)} />
-            {name === 'unroutable' && <Dropped report={report} />}
-          </Fragment>
-        ))}
+        names
+          .filter((name) => name in report)
+          .map((name) => (
+            <Fragment key={name}>
+              <List name={name} report={report} buttonOf={buttonOf} more={only ? null : linkWithin('amqp', name)} />
+              {name === 'unroutable' && <Dropped report={report as AmqpReport} />}
+            </Fragment>
+          ))}
     </div>
   )
 }

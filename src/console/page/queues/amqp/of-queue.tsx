@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { Status } from '../../reading.tsx'
 import { linkTo } from '../../route.ts'
-import { useClosing } from './closing.tsx'
+import { useAsking } from './asking.tsx'
 import { List } from './lists.tsx'
 import { useReport } from './report.ts'
 
@@ -10,7 +10,7 @@ const LISTS = ['consumers', 'bindings'] as const
 
 export function AmqpOfQueue({ queue }: { queue: string }): VNode {
   const reading = useReport({ lists: LISTS.join(), native: queue, limit: '5' })
-  const [close, dialogue] = useClosing()
+  const { buttonOf, dialogue } = useAsking()
   const report = reading.value?.state === 'active' ? reading.value : null
   const shown = LISTS.filter((name) => report?.[name]?.total)
   return (
@@ -18,7 +18,7 @@ export function AmqpOfQueue({ queue }: { queue: string }): VNode {
       {shown.length > 0 && <Status of={reading} />}
       {dialogue}
       {shown.map((name) => (
-        <List key={name} name={name} report={report!} close={close} more={linkTo('amqp', name, queue)} />
+        <List key={name} name={name} report={report!} buttonOf={buttonOf} more={linkTo('amqp', name, queue)} />
       ))}
     </div>
   )

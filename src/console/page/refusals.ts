@@ -1,0 +1,78 @@
+/** The cluster refuses in English. These are the Portuguese texts of the refusals that the page's forms can cause. */
+
+/** In the English text, `*` stands for a name or a number. `$1` is the first of them. The first match counts. */
+const SENTENCES: [english: string, portuguese: string][] = [
+  ['there is no user *', 'não há usuário $1'],
+  ['there is no channel *', 'não há canal $1'],
+  ['there is no queue *; queue.set makes one', 'não há fila $1'],
+  ['there is no position * yet; the newest is *', 'ainda não há posição $1; a mais nova é $2'],
+  ['channel * already exists', 'o canal $1 já existe'],
+  ['channel * already exists, or one whose name looks the same', 'o canal $1, ou um de nome parecido, já existe'],
+  ['* must have 1 to * characters, got *', '$1 deve ter de 1 a $2 caracteres, e tem $3'],
+  ['* must have at most * bytes, got *', '$1 deve ter no máximo $2 bytes, e tem $3'],
+  ['* must not begin with *', '$1 não pode começar com $2'],
+  ['the name * has an invisible character or a stray space', 'o nome $1 tem um caractere invisível ou espaço a mais'],
+  ['the name * looks like that of another user', 'o nome $1 parece o de outro usuário'],
+  ['* has a password, and *; log in with the password', '$1 tem senha; entre com ela'],
+  ['too many wrong passwords for this name; wait * seconds', 'senhas erradas demais para este nome; espere $1 s'],
+  ['the permissions of user * do not cover this request to *', 'as permissões de $1 não cobrem este pedido a $2'],
+  ['user * needs the tag management, monitoring or administrator', '$1 precisa da tag management, ou de uma maior'],
+  ['the session has ended; log in again', 'a sessão terminou; entre de novo'],
+  ['too many requests from this address; slow down', 'pedidos demais deste endereço; vá mais devagar'],
+
+  ['queue * has no job *', 'a fila $1 não tem a tarefa $2'],
+  ['job * of queue * is not open; nothing was changed', 'a tarefa $1 da fila $2 não está aberta; nada mudou'],
+  ['one of these jobs is not open in queue *; nothing was changed', 'uma tarefa não está aberta em $1; nada mudou'],
+  ['job * of queue * is not open, so *', 'a tarefa $1 da fila $2 já terminou, ou nunca existiu'],
+  [
+    'a job of queue * has not stayed dead; nothing was changed',
+    'uma tarefa da fila $1 não está mais morta; nada mudou',
+  ],
+  ['channel * has no queue; queue.set makes one', 'o canal $1 não tem fila'],
+  ['channel * has a job with the dedupe * already', 'o canal $1 já tem uma tarefa com o id $2'],
+  ['a queue of channel * has reached its limit of open jobs; *', 'uma fila do canal $1 atingiu seu limite de tarefas'],
+  ['priority: a job with a key keeps its place, *', 'uma tarefa com chave só tem prioridade se a fila tiver per_key'],
+
+  ['no queue * in vhost *', 'não há fila $1 no virtual host $2'],
+  ['no exchange * in vhost *', 'não há exchange $1 no virtual host $2'],
+  ['queue * in vhost * not empty', 'a fila $1 não está vazia'],
+  ["* name * contains reserved prefix 'amq.*'", 'nomes que começam com amq. são reservados'],
+  [
+    "inequivalent arg '*' for queue * in vhost *: received * but current is *",
+    'a fila $2 já existe com outro $1: $5, e não $4',
+  ],
+  [
+    "inequivalent arg '*' for exchange * in vhost *: received * but current is *",
+    'a exchange $2 já existe com outro $1: $5, e não $4',
+  ],
+  ['* access to * * in vhost * refused for user *', '$5 não tem a permissão $1 para $3 no virtual host $4'],
+  ['Not Found', 'isto não existe mais'],
+
+  ['no reply to * in time*', 'nenhuma resposta chegou a tempo'],
+  ['no server answers', 'nenhum servidor responde'],
+  ['no server is connected to the broker', 'nenhum servidor está conectado ao broker'],
+  ['no active AMQP listener answers *', 'nenhum listener AMQP em serviço responde; tente de novo em instantes'],
+]
+
+const patternOf = (english: string): RegExp =>
+  new RegExp(`^${english.replaceAll('.', '\\.').replaceAll('*', '(.*?)')}$`)
+
+/** By error code, or by the status of HTTP. */
+const KINDS: [codes: string[], portuguese: string][] = [
+  [['bad_request', 'reserved_name', 'http_400'], 'pedido inválido'],
+  [['not_found', 'unknown_user', 'unknown_channel', 'http_404'], 'não encontrado'],
+  [['already_exists'], 'já existe'],
+  [['too_large', 'http_413'], 'grande demais'],
+  [['full'], 'não há mais espaço'],
+  [['expired'], 'expirou'],
+  [['unauthorised', 'http_401', 'http_403'], 'sem permissão'],
+  [['http_409'], 'não é possível agora'],
+  [['unavailable', 'timeout', 'expelled', 'http_429', 'http_503'], 'o cluster não pode atender agora'],
+]
+
+/** A rare refusal gets only its kind in Portuguese, and keeps its details in English. */
+export function inPortuguese(code: string, description: string): string {
+  const known = SENTENCES.find(([english]) => patternOf(english).test(description))
+  if (known !== undefined) return description.replace(patternOf(known[0]), known[1])
+  return `${KINDS.find(([codes]) => codes.includes(code))?.[1] ?? 'houve um erro'} (${description})`
+}
