@@ -17,8 +17,8 @@ export function listenForFaults(space: SpaceWatch, orders: OwnOrders | null): vo
   orders?.obey(act)
 }
 
-/** The machine's wall clock, ms since 1970. */
-export const wallClock = (): number => Date.now() + faults.clockMs
+/** By how much this server's clock is to be ahead, ms. */
+export const clockErrorMs = (): number => faults.clockMs
 
 /** Whether the direct links to other servers lose everything. The proxy, ref and tools are not affected. */
 export const hasNoLinks = (): boolean => faults.hasNoLinks

@@ -19,6 +19,12 @@ export function duration(ms: number): string {
   return `${number(ms, size > 0 && size < 10 ? 1 : 0)} ms`
 }
 
+/** A value with its sign. One that `show` rounds to zero gets a plus. */
+export function withSign(value: number, show: (size: number) => string): string {
+  const size = show(Math.abs(value))
+  return `${value < 0 && /[1-9]/.test(size) ? '−' : '+'}${size}`
+}
+
 export const withUnit = ({ amount, unit }: Duration<string>): string => `${number(amount)} ${unit}`
 
 /** A time from seconds to months. */

@@ -18,9 +18,12 @@
  * If somebody sets the machine's wall clock, only the raw clock jumps. The jump (`jumped`) is an opinion for the next
  * round, which the other clocks may share or not. Until then the synchronised clock is not affected.
  *
+ * The Lab's wrong clock (`setLabError`) has no such protection, and is the only thing that can break the invariant.
+ *
  * Pure: monotonic and wall time are arguments, ms.
  */
 import type { Reading } from '../../protocol/timekeeping.ts'
+import { TOLERANCE_MS } from './berkeley.ts'
 import { createDrift, type Drift, noteOffset } from './drift.ts'
 
 /** A clock that is more than FAR_MS off is corrected quickly, until it is within NEAR_MS. */
@@ -60,6 +63,10 @@ export type PhysicalClock = {
   /** Counts the jumps of the wall clock. A correction that was measured before the last one is ignored. */
   epoch: number
   jumped: number
+  /** By how much the Lab has set the raw clock ahead, ms. */
+  labMs: number
+  /** That error until a round measures it, and then 0. The synchronised clock has it in addition to `adjust`. */
+  unmeasuredMs: number
   /** The clock has just started or was set, and has had no correction since. */
   fresh: boolean
   adjust: number
@@ -82,6 +89,8 @@ export function createPhysical(mono: number, wall: number, { skewMs, driftPpm }:
     wall,
     epoch: 0,
     jumped: 0,
+    labMs: 0,
+    unmeasuredMs: 0,
     fresh: true,
     adjust: 0,
     goal: 0,
@@ -97,10 +106,13 @@ export function createPhysical(mono: number, wall: number, { skewMs, driftPpm }:
 export const rawAt = (clock: PhysicalClock, mono: number): number =>
   clock.rawAtOrigin + (mono - clock.origin) * clock.rate
 
+/** How far the synchronised clock is ahead of the raw clock, ms. */
+export const adjustmentOf = ({ adjust, unmeasuredMs }: PhysicalClock): number => adjust + unmeasuredMs
+
 /** The synchronised clock, ms since 1970. It never goes back. */
 export function syncedAt(clock: PhysicalClock, mono: number): number {
   slew(clock, mono)
-  clock.shown = Math.max(clock.shown, rawAt(clock, mono) + clock.adjust)
+  clock.shown = Math.max(clock.shown, rawAt(clock, mono) + adjustmentOf(clock))
   return clock.shown
 }
 
@@ -109,8 +121,8 @@ export const agreedAt = (clock: PhysicalClock, mono: number): number => rawAt(cl
 
 export function readingAt(clock: PhysicalClock, mono: number): Reading {
   slew(clock, mono)
-  const { adjust, goal, jumped, fresh, epoch, driftBound } = clock
-  return { raw: rawAt(clock, mono), adjust, wants: goal + jumped, fresh, epoch, driftBound }
+  const { goal, jumped, fresh, epoch, driftBound } = clock
+  return { raw: rawAt(clock, mono), adjust: adjustmentOf(clock), wants: goal + jumped, fresh, epoch, driftBound }
 }
 
 /** What a clock shows right after it has been told to go to `goal`. */
@@ -123,7 +135,7 @@ export const afterStep = (shows: number, goal: number): number => (goal - shows 
 export function correct(clock: PhysicalClock, mono: number, { goal, epoch, bound }: Correction): boolean {
   if (epoch !== clock.epoch) return false
   slew(clock, mono)
-  Object.assign(clock, { bound, jumped: 0, fresh: false })
+  Object.assign(clock, { bound, jumped: 0, fresh: false, adjust: adjustmentOf(clock), unmeasuredMs: 0 })
   noteOffset(clock.drift, rawAt(clock, mono), -goal)
   aim(clock, goal)
   return true
@@ -144,17 +156,44 @@ function aim(clock: PhysicalClock, goal: number): void {
 export function noticeWall(clock: PhysicalClock, mono: number, wall: number): number {
   const jump = wall - (clock.wall + mono - clock.origin)
   if (Math.abs(jump) < JUMP_MS) return 0
-  slew(clock, mono)
+  moveRaw(clock, mono, jump)
   clock.wall += jump
-  clock.rawAtOrigin += jump
-  clock.adjust -= jump
-  clock.goal -= jump
   clock.jumped += jump
   clock.fresh = true
-  clock.epoch++
-  if (clock.bound !== null) clock.bound = { ...clock.bound, since: clock.bound.since + jump }
-  clock.drift.points = []
   return jump
+}
+
+/**
+ * Replaces the error that the Lab gives this clock; 0 heals it. Like a configured skew, the error shows in the
+ * synchronised clock, has a vote in the next round, and is corrected only by rounds. The agreed time does not have it,
+ * so this server's deadlines stay those of the others.
+ */
+export function setLabError(clock: PhysicalClock, mono: number, errorMs: number): void {
+  const endedMs = clock.labMs
+  if (errorMs === endedMs) return
+  moveRaw(clock, mono, errorMs - endedMs)
+  if (Math.abs(endedMs) <= TOLERANCE_MS) {
+    // The rounds correct what is left. The opposite vote takes back what the error has added to the average.
+    clock.adjust = adjustmentOf(clock)
+    clock.jumped -= endedMs
+  } else {
+    // Such an error had no vote, and could take days to correct. So the rest of it goes at once, as at a restart.
+    clock.adjust = clock.goal
+    clock.jumped -= clock.unmeasuredMs
+  }
+  clock.jumped += errorMs
+  Object.assign(clock, { labMs: errorMs, unmeasuredMs: errorMs, shown: Number.NEGATIVE_INFINITY })
+}
+
+/** Moves the raw clock, but neither the synchronised clock nor the agreed time. Earlier measurements become void. */
+function moveRaw(clock: PhysicalClock, mono: number, ms: number): void {
+  slew(clock, mono)
+  clock.rawAtOrigin += ms
+  clock.adjust -= ms
+  clock.goal -= ms
+  clock.epoch++
+  if (clock.bound !== null) clock.bound = { ...clock.bound, since: clock.bound.since + ms }
+  clock.drift.points = []
 }
 
 /** For a server that takes part in no rounds: if the wall clock was set, its new time is the goal. */

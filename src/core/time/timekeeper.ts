@@ -15,6 +15,7 @@ import type { CorrectMessage, TimekeepingMessage } from '../../protocol/timekeep
 import type { Replica } from '../state.ts'
 import { driftPpm } from './drift.ts'
 import {
+  adjustmentOf,
   correct,
   errorAt,
   isSlewing,
@@ -184,7 +185,7 @@ const courseOf = (clock: PhysicalClock, now: number): Course => ({
 
 /** Logs a correction that has made the clock *step* (jump forward), or begin to *slew* (run much faster or slower). */
 function logCourseChange(timekeeper: Timekeeper, before: Course): TimekeepingEffect[] {
-  const step = timekeeper.clock.adjust - before.adjust
+  const step = adjustmentOf(timekeeper.clock) - before.adjust
   if (step > STEP_MS)
     return [logEffect('info', 'more than 10 s behind: the clock steps forward', { by_ms: Math.round(step) })]
   if (before.slewing || !isSlewing(timekeeper.clock)) return []

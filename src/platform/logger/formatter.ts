@@ -318,10 +318,12 @@ function formatHeartbeats({ heard, silent }: LogRecordOf<'heartbeats'>): string 
   return `heartbeats come from ${servers(heard)}${isList(silent) ? `, but not from ${servers(silent)}` : ''}`
 }
 
-function formatClocks({ correction_ms }: LogRecordOf<'round'>): string[] {
-  return Object.entries(correction_ms).flatMap(([rank, ms]) => {
-    if (ms === null || Math.abs(ms) < NOTABLE_CLOCK_MS) return []
-    return `the clock of server ${rank} was ${seconds(ms)} ${ms > 0 ? 'behind' : 'ahead'} and is being corrected`
+/** A correction that only overrules a jump of the machine's clock gets no line, because the server's time was right. */
+function formatClocks({ offset_ms, correction_ms }: LogRecordOf<'round'>): string[] {
+  const isNotable = (ms: number | null | undefined): ms is number => Math.abs(ms ?? 0) >= NOTABLE_CLOCK_MS
+  return Object.entries(offset_ms).flatMap(([rank, ms]) => {
+    if (!isNotable(ms) || !isNotable(correction_ms[rank])) return []
+    return `the clock of server ${rank} was ${seconds(ms)} ${ms > 0 ? 'ahead' : 'behind'} and is being corrected`
   })
 }
 

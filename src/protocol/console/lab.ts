@@ -46,14 +46,14 @@ export type Observation =
   | ({ type: 'said' | 'repeated' | 'created' } & Said)
   | { type: 'fault'; kind: FaultKind; servers: number[]; ms: number }
   | { type: 'healed' }
-  /** `machineTime` is what the uncorrected clock of the server's machine showed. */
-  | { type: 'stamps'; stamps: (Pick<Line, 'user' | 'text' | 'server' | 'clock'> & { machineTime?: number })[] }
+  | { type: 'stamps'; stamps: (Pick<Line, 'user' | 'text' | 'server' | 'clock'> & { time?: number })[] }
   | { type: 'files'; file: string; copies: Copy[]; broken: number[] }
   | { type: 'compared'; areSame: boolean }
   | { type: 'joined' }
   | { type: 'heard'; live: string[]; fromStart: string[] }
   | { type: 'stranded'; server: number; events: number }
-  | { type: 'clocks'; clocks: { server: number; machineMs: number; correctedMs: number }[] }
+  /** `laterMs` is the time since the previous reading of the clocks. */
+  | { type: 'clocks'; clocks: { server: number; machineMs: number; correctedMs: number }[]; laterMs?: number }
   | { type: 'symptoms'; sent: number; servers: Symptoms[] }
   | { type: 'leased'; user: string; job: number; lease: number }
   | { type: 'asleep' | 'awake'; user: string }

@@ -1,6 +1,7 @@
 /** Keeps the physical clocks together: connects the core's timekeeper with the replica, the sockets and the clock. */
 import { hear, type Replica } from '../../core/replica.ts'
 import { senderOf } from '../../core/state.ts'
+import { setLabError } from '../../core/time/physical.ts'
 import {
   clockStatus,
   countExchanged,
@@ -16,7 +17,7 @@ import { type TimekeepingEnvelope, timekeepingEnvelope } from '../../protocol/ti
 import { SERVERS_TOPIC } from '../../protocol/topics.ts'
 import type { ServerContext } from '../context.ts'
 import type { ServerParts } from '../engine.ts'
-import { wallClock } from '../faults.ts'
+import { clockErrorMs } from '../faults.ts'
 
 export type Timekeeping = {
   /** Call this about every 50 ms while `isAsking`, and a few times a second otherwise. */
@@ -71,7 +72,8 @@ export function createTimekeeping(context: ServerContext, parts: ServerParts, re
       return keeper.rounds?.running ?? false
     },
     tick() {
-      run({ type: 'tick', wall: wallClock(), slackMs: replica.slackMs })
+      setLabError(time.clock, performance.now(), clockErrorMs())
+      run({ type: 'tick', wall: Date.now(), slackMs: replica.slackMs })
       announce()
     },
     update() {

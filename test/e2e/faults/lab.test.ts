@@ -132,6 +132,26 @@ async function firstRefusal(): Promise<string> {
   return refusals[0] ?? ''
 }
 
+test('a clock that is an hour ahead ends no lease and starts no delayed job, and is right after healing', async () => {
+  const [queue, hourMs] = ['wrong-clock', 3_600_000]
+  await client.call('queue.set', { queue, channel: queue, lease_ms: hourMs / 6 })
+  await client.call('enqueue', { channel: queue, payload: 'leased' })
+  await client.call('enqueue', { channel: queue, payload: 'delayed', delay_ms: hourMs / 6 })
+  const take = async () => (await client.call('queue.take', { queue, worker: 'ana' })).lease
+  await waitFor(async () => (await take()) !== null, 'the first job to be leased')
+  for (const [index, url] of (await whole()).entries()) {
+    const readClock = async () => (await waitFor(() => readStatus(url), 'the status')).time!
+    const isAhead = async (): Promise<boolean> => (await readClock()).now - Date.now() > hourMs / 2
+    await breakServers('clock', [index + 1], { ms: hourMs })
+    await waitFor(isAhead, "the server's time to be ahead")
+    assert.equal(await take(), null)
+    await waitFor(async () => (await readClock()).slewing, 'a round to correct the clock')
+    assert.equal(await take(), null)
+    await heal()
+    await waitFor(async () => !(await isAhead()), "the server's time to be right")
+  }
+})
+
 test('a killed server restarts by itself, and keeps its wrong clock', async () => {
   const starts = cluster.starts('server-3')
   await breakServers('clock', [3], { ms: -90_000 })

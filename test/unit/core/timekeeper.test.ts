@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { createPhysical, type Wrong } from '../../../src/core/time/physical.ts'
+import { agreedAt, createPhysical, setLabError, type Wrong } from '../../../src/core/time/physical.ts'
 import {
   clockStatus,
   countExchanged,
@@ -210,6 +210,69 @@ test('a new server, or one whose clock was set, is corrected, and the others do 
   all.give(2, { type: 'tick', wall: EPOCH + all.now + 5000 })
   assert.equal(all.status(2).now, shown)
 })
+
+/** Three servers whose clocks are right and settled, with what the tests of the Lab's wrong clock need. */
+function createLab() {
+  const all = createServers({ 1: {}, 2: {}, 3: {} })
+  all.view(1, [1, 2, 3])
+  all.run(6000)
+  const aheadOfTrueTime = (read: (rank: number) => number): number[] =>
+    [1, 2, 3].map((rank) => Math.round(read(rank) - EPOCH - all.now) + 0)
+  return {
+    all,
+    setError: (rank: number, ms: number): void => setLabError(all.of(rank).clock, all.now, ms),
+    shown: (): number[] => aheadOfTrueTime((rank) => all.status(rank).now),
+    agreed: (): number[] => aheadOfTrueTime((rank) => agreedAt(all.of(rank).clock, all.now)),
+  }
+}
+
+for (const liar of [1, 2])
+  test(`the Lab's error of 5 s on server ${liar} is averaged, and healing undoes that without a step back`, () => {
+    const { all, setError, shown, agreed } = createLab()
+    setError(liar, 5000)
+    assert.equal(shown()[liar - 1], 5000)
+    assert.deepEqual(agreed(), [0, 0, 0])
+    all.run(20_000)
+    assert.deepEqual([...shown(), ...agreed()], Array(6).fill(1667))
+    setError(liar, 0)
+    assert.deepEqual([...shown(), ...agreed()], Array(6).fill(1667))
+    all.run(20_000)
+    assert.deepEqual([...shown(), ...agreed()], Array(6).fill(0))
+    assert.doesNotMatch(all.texts(liar).join(), /was set|thrown out/)
+  })
+
+test("the Lab's error stays while there is no coordinator, and no deadline has it", () => {
+  const { all, setError, shown, agreed } = createLab()
+  all.view(2, [], [1, 2, 3])
+  setError(2, 5000)
+  all.run(30_000)
+  assert.deepEqual([shown(), agreed(), all.status(2).slewing], [[0, 5000, 0], [0, 0, 0], false])
+  setError(2, 0)
+  all.view(3, [1, 2, 3])
+  all.run(20_000)
+  assert.deepEqual([...shown(), ...agreed()], Array(6).fill(0))
+})
+
+for (const errorMs of [3_600_000, -3_600_000])
+  test(`the Lab's error of ${errorMs} ms never moves the agreed time, and nothing is left of it after healing`, () => {
+    const { all, setError, shown, agreed } = createLab()
+    const watch = (ms: number): void => {
+      for (let passedMs = 0; passedMs < ms; passedMs += 50) {
+        assert.deepEqual(agreed(), [0, 0, 0])
+        all.run(50)
+      }
+    }
+    setError(2, errorMs)
+    assert.deepEqual(shown(), [0, errorMs, 0])
+    watch(10_000)
+    assert.ok(Math.abs(shown()[1]!) < Math.abs(errorMs) - 2000)
+    setError(2, 0)
+    const logged = all.logs.length
+    assert.deepEqual(shown(), [0, 0, 0])
+    watch(10_000)
+    assert.deepEqual(shown(), [0, 0, 0])
+    assert.deepEqual(new Set(all.logs.slice(logged).map(({ text }) => text)), new Set(['round']))
+  })
 
 test('the lowest rank is the coordinator, even when it is alone', () => {
   const all = createServers({ 7: {}, 10: {}, 9: {} })

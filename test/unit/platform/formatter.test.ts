@@ -128,11 +128,21 @@ test('replicated events are one line for all servers every few seconds', () => {
 
 test('small clock offsets are not logged, and an unknown warning has the usual form', () => {
   const lines = tell([
-    [0, 'server-1', 'round', { correction_ms: { 1: -3, 2: 2100.5, 3: null } }],
+    [0, 'server-1', 'round', { offset_ms: { 1: 3, 2: -2100.5, 3: 0 }, correction_ms: { 1: -3, 2: 2100.5, 3: null } }],
     [1, 'server-1', 'disk trouble', { level: 40, free: 5 }],
   ])
   assert.equal(lines[0]!.slice(10), 'server-1  the clock of server 2 was 2.1 s behind and is being corrected')
   assert.equal(lines[1], '19:54:51  server-1  WARN disk trouble (free: 5)')
+})
+
+test("the log says how far a server's time was off, and not how far its machine's clock has jumped", () => {
+  const lines = tell([
+    [0, 'server-1', 'round', { offset_ms: { 2: 0.2, 3: 1667 }, correction_ms: { 2: 5000, 3: 3333 } }],
+  ])
+  assert.deepEqual(
+    lines.map((line) => line.slice(10)),
+    ['server-1  the clock of server 3 was 1.7 s ahead and is being corrected'],
+  )
 })
 
 test("a container's lines fit 100 columns after Docker's prefix, and do not repeat its name", () => {

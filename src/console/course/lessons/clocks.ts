@@ -1,42 +1,50 @@
 /** The lessons about clocks that are wrong. */
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
-import type { Line } from '../../../protocol/console/lab.ts'
 import type { Experiment } from '../experiment.ts'
 import { type Lesson, OTHER, sayThrough, stampOf, whoIsFirst } from './lesson.ts'
 
 const MINUTE_MS = 60_000
-const HOUR_MS = 60 * MINUTE_MS
 /** A trace states the clock's error when it is sent, so the clock has to stay wrong for this long after a message. */
 const TRACE_MS = 600
 /** The server whose clock is set wrong. */
 const LIAR = 2
+/** How long the learner watches a correction. In this time, a clock that is far ahead falls back by 900 ms. */
+const WATCH_MS = 2000
+const LEAST_CORRECTION_MS = 500
+/** The end of a smaller fault may move the agreed time by a few seconds, too. */
+const LEAST_MOVE_MS = 5000
 
-/** Waits until the cluster has measured that a server's clock is about `ms` ahead of another's. @returns all clocks */
-export function measured(lab: Experiment, server: number, ms: number): Promise<ClockStatus[]> {
-  return lab.until('the servers to compare their clocks', async () => {
+/** Waits until all servers tell their clocks, and these meet a condition. */
+const clocksWhen = (lab: Experiment, what: string, isMet: (clocks: ClockStatus[]) => boolean): Promise<ClockStatus[]> =>
+  lab.until(what, async () => {
     const clocks = (await lab.look()).flatMap(({ time }) => time ?? [])
-    if (clocks.length < lab.servers.length) return false
-    const ahead = clocks[server - 1]!.rawOffsetMs - clocks[server % clocks.length]!.rawOffsetMs
-    return Math.abs(ahead - ms) < MINUTE_MS / 2 && clocks
+    return clocks.length === lab.servers.length && isMet(clocks) && clocks
   })
-}
+
+/** Waits until the uncorrected clock of a server is about `ms` ahead of another's. */
+export const untilAhead = (lab: Experiment, server: number, ms: number): Promise<ClockStatus[]> =>
+  clocksWhen(lab, `the clock of server ${server} to be ${ms === 0 ? 'right' : 'wrong'}`, (clocks) => {
+    const aheadMs = clocks[server - 1]!.rawOffsetMs - clocks[server % clocks.length]!.rawOffsetMs
+    return Math.abs(aheadMs - ms) < MINUTE_MS / 2
+  })
 
 export const heardBeforeSaid: Lesson = async (lab, predict) => {
   await lab.break('clock', [LIAR], MINUTE_MS)
-  const clocks = await measured(lab, LIAR, MINUTE_MS)
+  await untilAhead(lab, LIAR, MINUTE_MS)
   const question = await sayThrough(lab, (server) => server === LIAR, 'ana', 'Samba?')
   const answer = await sayThrough(lab, (server) => server !== LIAR, 'bento', 'Samba!')
-  const stamp = (line: Line) => ({ ...stampOf(line), machineTime: line.time + clocks[line.server - 1]!.rawOffsetMs })
-  lab.observe({ type: 'stamps', stamps: [stamp(question), stamp(answer)] })
+  lab.observe({ type: 'stamps', stamps: [question, answer].map((line) => ({ ...stampOf(line), time: line.time })) })
   await lab.wait(TRACE_MS)
   lab.observe({ type: 'score', n: question.n, byClocks: true })
 
   await predict(['bento', 'ana', 'differs'])
-  return whoIsFirst(await lab.showFiles([question, answer]))
+  const first = whoIsFirst(await lab.showFiles([question, answer]))
+  // The question was in a file before the answer was sent, so its position alone says nothing about the counters.
+  return question.clock < answer.clock && question.time > answer.time ? first : OTHER
 }
 
 export const clockThatLies: Lesson = async (lab, predict) => {
-  const show = (clocks: readonly ClockStatus[]): void =>
+  const show = (clocks: readonly ClockStatus[], laterMs?: number): void =>
     lab.observe({
       type: 'clocks',
       clocks: clocks.map((clock, index) => ({
@@ -44,18 +52,25 @@ export const clockThatLies: Lesson = async (lab, predict) => {
         machineMs: clock.rawOffsetMs,
         correctedMs: clock.offsetMs,
       })),
+      ...(laterMs !== undefined && { laterMs }),
     })
-  const before = await measured(lab, LIAR, 0)
-  show(before)
+  show(await untilAhead(lab, LIAR, 0))
 
   await predict(['follow', 'average', 'stay'])
-  await lab.break('clock', [LIAR], HOUR_MS)
-  const after = await measured(lab, LIAR, HOUR_MS)
+  const before = await untilAhead(lab, LIAR, 0)
+  await lab.break('clock', [LIAR], MINUTE_MS)
+  // A server takes no correction that was measured before its clock went wrong.
+  const { round } = (await untilAhead(lab, LIAR, MINUTE_MS))[LIAR - 1]!
+  const after = await clocksWhen(lab, 'a round of the coordinator', (clocks) =>
+    clocks.every((one) => one.round > round),
+  )
   show(after)
+  await lab.wait(WATCH_MS)
+  const later = await untilAhead(lab, LIAR, MINUTE_MS)
+  show(later, later[0]!.now - after[0]!.now)
   // The clock of server 1 was not touched, so its offset changes by as much as the agreed time has moved.
-  const moved = before[0]!.rawOffsetMs - after[0]!.rawOffsetMs
-  if (moved > HOUR_MS - MINUTE_MS) return 'follow'
-  if (moved > MINUTE_MS) return 'average'
-  const line = await sayThrough(lab, (server) => server === LIAR, 'ana', 'Tempo!')
-  return Math.abs(line.time - after[0]!.now) < MINUTE_MS ? 'stay' : OTHER
+  const movedMs = before[0]!.rawOffsetMs - after[0]!.rawOffsetMs
+  if (movedMs > MINUTE_MS - LEAST_MOVE_MS) return 'follow'
+  if (movedMs > LEAST_MOVE_MS) return 'average'
+  return after[LIAR - 1]!.offsetMs - later[LIAR - 1]!.offsetMs > LEAST_CORRECTION_MS ? 'stay' : OTHER
 }

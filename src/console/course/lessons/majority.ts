@@ -7,6 +7,13 @@ import { allHave, healAndCompare, type Lesson, OTHER, together } from './lesson.
 const NOTICE_MS = 1200
 /** How long the client tries while there is no majority. */
 const TRYING_MS = 3000
+/**
+ * A slow network keeps copies in their server for this long, which is more than a kill takes. Without it, the copies
+ * would be on their way before the kill, whether the OK waits for them or not.
+ */
+const DELAY_MS = 100
+/** How long to wait for a publication that has left its server together with the OK. */
+const PUBLICATION_MS = 50
 
 export const whatOkMeans: Lesson = async (lab, predict) => {
   lab.observe({ type: 'said', ...(await lab.say('bento', 'Olá!')) })
@@ -14,9 +21,11 @@ export const whatOkMeans: Lesson = async (lab, predict) => {
   await predict(['lost', 'waits', 'safe'])
   const heard = await lab.listen()
   const flushTrace = await lab.prepareFlush()
+  await lab.break('delay', lab.servers, DELAY_MS)
+  await lab.wait(DELAY_MS)
   const said = await lab.say('ana', 'Bravo!')
   // An OK does not say which server sent it. The publication does, and it leaves that server at the same moment.
-  await lab.wait(1)
+  for (let waitedMs = 0; heard.length === 0 && waitedMs < PUBLICATION_MS; waitedMs++) await lab.wait(1)
   const server = heard[0] === undefined ? (await lab.lineOf(said)).server : serverOf(heard[0].origin)
   lab.observe({ type: 'said', ...said })
   await flushTrace(server)

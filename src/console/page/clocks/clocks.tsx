@@ -1,14 +1,14 @@
 /** The page Clocks: how wrong the servers' physical clocks are, the Lamport clocks, and why both exist. */
 import { useEffect, useState } from 'preact/hooks'
 import type { LiveProcess, LiveServer } from '../../../protocol/console/live.ts'
-import { isAnswering, now, status } from '../live.ts'
+import { isAnswering, isServing, now, status } from '../live.ts'
 import { Composer } from '../messages/composer.tsx'
 import { type Fact, Facts } from '../parts.tsx'
 import { linkTo } from '../route.ts'
 import { arrowsOf, type Note, ownTime } from '../score/notes.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
 import { Table } from '../table.tsx'
-import { duration, number, processNamed, serversNamed, stateNamed, t } from '../words.ts'
+import { duration, number, processNamed, serversNamed, stateNamed, t, withSign } from '../words.ts'
 import { colourOf, OffsetPlot } from './plot.tsx'
 
 export function Clocks() {
@@ -38,11 +38,11 @@ export function Clocks() {
   )
 }
 
-const signed = (value: number): string => `${value < 0 ? '−' : '+'}${number(Math.abs(value), 1)}`
+const signed = (value: number): string => withSign(value, (size) => number(size, 1))
 
 function Offsets() {
   const remarkOn = (server: LiveServer): string => {
-    if (!isAnswering(server)) return stateNamed(server.state)
+    if (!isServing(server)) return stateNamed(server.state)
     if (server.state === 'following') return t('not corrected with LOG_URL', 'sem correção com LOG_URL')
     if (server.time?.errorMs == null) return t('not measured', 'não medido')
     const remarks = [

@@ -1,7 +1,7 @@
 /** The buttons that break servers, and the bar that counts down until they heal. */
 import { useId, useRef, useState } from 'preact/hooks'
 import type { FaultKind } from '../../../protocol/faults.ts'
-import { capitalised, duration, serversNamed, t } from '../words.ts'
+import { capitalised, duration, serversNamed, t, withSign } from '../words.ts'
 import { lab, order, refusal, useLabUpdates } from './state.ts'
 
 const DURATIONS_S = [5, 20, 60]
@@ -40,7 +40,7 @@ export const faultTexts = (): Record<FaultKind, FaultText> => ({
   clock: {
     action: t('Wrong clock', 'Relógio errado'),
     state: t('wrong clock', 'relógio errado'),
-    effect: t('Its clock jumps five seconds ahead.', 'O relógio dele salta cinco segundos à frente.'),
+    effect: t('It gets five seconds ahead. Watch it on Clocks.', 'Ele se adianta cinco segundos. Veja em Relógios.'),
     sign: 'M12 3a9 9 0 1 0 .01 0M12 7v5l4 2',
   },
   disk: {
@@ -63,7 +63,7 @@ const faultKinds = (): FaultKind[] => Object.keys(faultTexts()) as FaultKind[]
 export const hiddenKinds = (): FaultKind[] => faultKinds().filter((kind) => kind !== 'links')
 
 /** An offset, with its sign. */
-export const signed = (ms: number): string => `${ms < 0 ? '−' : '+'}${duration(Math.abs(ms))}`
+export const signed = (ms: number): string => withSign(ms, duration)
 
 export const describeFault = (kind: FaultKind, servers: number[], ms: number): string =>
   `${capitalised(serversNamed(...servers))}: ${faultTexts()[kind].state}${ms === 0 ? '' : ` (${signed(ms)})`}`

@@ -51,8 +51,8 @@ const heardBeforeSaid = (): LessonText => ({
   ),
   start: t('Set the clock wrong', 'Adiantar o relógio'),
   hint: t(
-    'By the machines’ clocks, Bento answered a minute before Ana asked. The stamps from the servers’ counters say the opposite.',
-    'Pelos relógios das máquinas, Bento respondeu um minuto antes de Ana perguntar. Os carimbos dos contadores dizem o contrário.',
+    'By the servers’ clocks, Bento answered about a minute before Ana asked. The stamps from the servers’ counters say the opposite.',
+    'Pelos relógios dos servidores, Bento respondeu cerca de um minuto antes de Ana perguntar. Os carimbos dos contadores dizem o contrário.',
   ),
   question: t('What comes first in the servers’ files?', 'O que vem primeiro nos arquivos dos servidores?'),
   choices: {
@@ -73,8 +73,8 @@ const whatOkMeans = (): LessonText => ({
     'Quando você envia uma mensagem, um dos servidores a recebe e responde OK. Mas computadores caem. Quanto vale esse OK? Primeiro, veja como é em um dia bom.',
   ),
   hint: t(
-    'Now Ana will send a message, and one of the servers will answer OK. Right after that, we will kill that server. It gets no warning, and no time to tidy up.',
-    'Agora Ana vai enviar uma mensagem, e um dos servidores vai responder OK. Logo depois, vamos matar esse servidor. Ele não recebe aviso nem tem tempo de arrumar nada.',
+    'Now we will slow the network down, so that copies take a while to reach the other servers. Ana will send a message, and one of the servers will answer OK. Right after that, we will kill that server. It gets no warning, and no time to tidy up.',
+    'Agora vamos deixar a rede lenta, para que as cópias demorem a chegar aos outros servidores. Ana vai enviar uma mensagem, e um dos servidores vai responder OK. Logo depois, vamos matar esse servidor. Ele não recebe aviso nem tem tempo de arrumar nada.',
   ),
   start: t('Let Bento speak', 'Deixar Bento falar'),
   question: t('What becomes of Ana’s message?', 'O que acontece com a mensagem de Ana?'),
@@ -84,8 +84,8 @@ const whatOkMeans = (): LessonText => ({
     safe: t('The others have it, even while that server is dead', 'Os outros a têm, mesmo com o servidor morto'),
   },
   why: t(
-    'A server says OK only when the message is on the disks of more than half of the servers: a majority. So when Ana heard OK, at least one other server had it already. The survivors pass it on to any server that lacks it.',
-    'Um servidor só diz OK quando a mensagem está nos discos de mais da metade dos servidores: a maioria. Quando Ana ouviu OK, pelo menos outro servidor já a tinha. Os sobreviventes a repassam a qualquer servidor que não a tenha.',
+    'A server says OK only when the message is on the disks of more than half of the servers: a majority. That is why Ana’s OK took so long: when she heard it, at least one other server had the message already. The survivors pass it on to any server that lacks it.',
+    'Um servidor só diz OK quando a mensagem está nos discos de mais da metade dos servidores: a maioria. Por isso o OK de Ana demorou: quando ela o ouviu, pelo menos outro servidor já tinha a mensagem. Os sobreviventes a repassam a qualquer servidor que não a tenha.',
   ),
 })
 
@@ -200,12 +200,12 @@ const clockThatLies = (): LessonText => ({
   ),
   start: t('Read the clocks', 'Ler os relógios'),
   hint: t(
-    'Now we will set the clock of server 2 a whole hour ahead.',
-    'Agora vamos adiantar o relógio do servidor 2 em uma hora inteira.',
+    'Now we will set the clock of server 2 a whole minute ahead.',
+    'Agora vamos adiantar o relógio do servidor 2 em um minuto inteiro.',
   ),
   question: t('What happens to the agreed time?', 'O que acontece com a hora combinada?'),
   choices: {
-    follow: t('It jumps an hour: the latest clock wins', 'Salta uma hora: vence o relógio mais adiantado'),
+    follow: t('It jumps a minute: the latest clock wins', 'Salta um minuto: vence o relógio mais adiantado'),
     average: t(
       'It moves part of the way, to the average of all clocks',
       'Avança uma parte, até a média de todos os relógios',
@@ -213,8 +213,8 @@ const clockThatLies = (): LessonText => ({
     stay: t('It stays, and server 2 is corrected', 'Não muda, e o servidor 2 é corrigido'),
   },
   why: t(
-    'This is the Berkeley algorithm. It averages only the largest group of clocks that are within ten seconds of each other. A clock outside that group has no vote, but is still told how wrong it is.',
-    'Este é o algoritmo de Berkeley. Ele tira a média só do maior grupo de relógios que diferem em até dez segundos. Um relógio fora desse grupo não vota, mas fica sabendo o quanto está errado.',
+    'This is the Berkeley algorithm. It averages only the largest group of clocks that are within ten seconds of each other. A clock outside that group has no vote, but is still told how wrong it is. It must not go back, so it runs slowly until the agreed time has caught up.',
+    'Este é o algoritmo de Berkeley. Ele tira a média só do maior grupo de relógios que diferem em até dez segundos. Um relógio fora desse grupo não vota, mas fica sabendo o quanto está errado. Como não pode voltar, ele anda devagar até a hora combinada alcançá-lo.',
   ),
 })
 

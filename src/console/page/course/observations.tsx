@@ -71,7 +71,7 @@ export function Observed({ what }: { what: Observation }) {
       return (
         <p class="event">
           {capitalised(what.user)} {t('says “done”, with lease', 'diz “pronto”, com a reserva')} {what.lease} →{' '}
-          <b class={what.answer === 'OK' ? 'good' : 'warn'}>{what.answer}</b>
+          <Answer code={what.answer} />
         </p>
       )
     case 'stamps':
@@ -81,11 +81,15 @@ export function Observed({ what }: { what: Observation }) {
     case 'clocks':
       return (
         <ByServer
-          caption={t('Distance from the agreed time', 'Distância da hora combinada')}
+          caption={
+            what.laterMs === undefined
+              ? t('Distance from the agreed time', 'Distância da hora combinada')
+              : `${duration(what.laterMs)} ${t('later', 'depois')}`
+          }
           servers={what.clocks}
           rows={[
             [t('The machine’s clock', 'Relógio da máquina'), ({ machineMs }) => signed(machineMs)],
-            [t('After correction', 'Após a correção'), ({ correctedMs }) => signed(correctedMs)],
+            [t('The corrected clock', 'Relógio corrigido'), ({ correctedMs }) => signed(correctedMs)],
           ]}
         />
       )
@@ -97,10 +101,22 @@ export function Observed({ what }: { what: Observation }) {
   }
 }
 
+/** An OK, or an error in words. An error that no lesson expects keeps its code. */
+function Answer({ code }: { code: string }) {
+  if (code === 'OK') return <b class="good">OK</b>
+  const errors: Record<string, string> = {
+    unavailable: t('no OK: the cluster is unavailable', 'sem OK: o cluster está indisponível'),
+    timeout: t('no OK: no answer in time', 'sem OK: nenhuma resposta a tempo'),
+    already_exists: t('refused: it exists already', 'recusado: já existe'),
+    lease_lost: t('refused: the lease is lost', 'recusado: a reserva foi perdida'),
+  }
+  return <b class="warn">{errors[code] ?? `${t('error', 'erro')} ${code}`}</b>
+}
+
 function Request({ user, verb, text, answer, ms }: Said & { verb: string }) {
   return (
     <p class="event">
-      {capitalised(user)} {verb} “{text}” → <b class={answer === 'OK' ? 'good' : 'warn'}>{answer}</b>{' '}
+      {capitalised(user)} {verb} “{text}” → <Answer code={answer} />{' '}
       <span class="faint">
         {t('after', 'após')} {duration(ms)}
       </span>
@@ -113,17 +129,17 @@ const colourOf = (user: string): string => (user === 'bento' ? 'tell' : 'ask')
 function Stamps({ stamps }: Of<'stamps'>) {
   return (
     <div class="slips">
-      {stamps.map(({ user, text, server, clock, machineTime }) => (
+      {stamps.map(({ user, text, server, clock, time }) => (
         <div key={user} class="slip card stamped">
           <p>
             <span class="faint">
               {capitalised(user)}, {t('through', 'pelo')} {serversNamed(server)}
             </span>
             <q class={colourOf(user)}>{text}</q>
-            {machineTime !== undefined && (
+            {time !== undefined && (
               <span>
                 {t('That server’s clock:', 'Relógio desse servidor:')}{' '}
-                <b>{new Date(machineTime).toLocaleTimeString(locale(), { hour12: false })}</b>
+                <b>{new Date(time).toLocaleTimeString(locale(), { hour12: false })}</b>
               </span>
             )}
           </p>
