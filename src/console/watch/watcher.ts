@@ -4,6 +4,7 @@ import { aborted, createBell, endedBy } from '../../platform/base/waiting.ts'
 import { askServerStatus } from '../../platform/net/ask.ts'
 import { compareChecksums } from '../../platform/net/comparison.ts'
 import { httpGet } from '../../platform/net/http.ts'
+import { askWhereabouts } from '../../platform/net/roster.ts'
 import type { Comparison, LiveServer, LiveState, LiveStatus } from '../../protocol/console/live.ts'
 import { isStarting, type ServerStatus } from '../../protocol/status.ts'
 import { mayAnswer, type Process, type Processes } from './processes.ts'
@@ -68,14 +69,16 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
     bell.hush()
     ends.clear()
     const all = await processes.list()
-    const stateOf = (name: string) => all.find((process) => process.name === name)?.state
+    const processNamed = (name: string): Process | undefined => all.find((process) => process.name === name)
     for (const process of all) if (mayAnswer(process.state) && !traced.has(process.url)) void follow(process)
-    const known = await roster.refresh(mayAnswer(stateOf('ref')))
+    const known = await roster.refresh(mayAnswer(processNamed('ref')?.state))
     const answers = await Promise.all(
-      known.servers.map((listed) => {
+      known.servers.map(async (listed) => {
         const before = servers.find(({ rank }) => rank === listed.rank)
         const name = `server-${listed.rank}`
-        return readServer(listed, stateOf(name), before, endOf(name).signal)
+        const process = processNamed(name)
+        const peer = listed.peer ?? (await askForPeerPort(process, processes.token))
+        return readServer({ ...listed, peer }, process?.state, before, endOf(name).signal)
       }),
     )
     servers = nameSurvivors(answers, known, servers)
@@ -95,6 +98,13 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
 }
 
 const hasFiles = (state: LiveState): boolean => state !== 'down' && state !== 'unreachable' && !isStarting(state)
+
+/** ref forgets the address of a server that it does not hear, although that server may still answer the console. */
+async function askForPeerPort(server: Process | undefined, token: string): Promise<string | null> {
+  if (server === undefined || !mayAnswer(server.state)) return null
+  const [found] = await askWhereabouts([server.url], ANSWER_MS, token)
+  return found?.endpoint.peer ?? null
+}
 
 /** @param ended aborted if the server may have died since `health` was read */
 async function readServer(
