@@ -38,8 +38,10 @@ export function addLabRoutes(app: FastifyInstance, context: LabContext): void {
   let challenge: Challenge | null = null
   const stopExperiment = (): void => {
     lesson?.stop()
-    challenge?.stop()
     lesson = null
+    // A verdict stays until the next challenge, so that its report can still be saved.
+    if (['judged', 'failed'].includes(challenge?.state().phase ?? '')) return
+    challenge?.stop()
     challenge = null
   }
   const state = (): LabState => ({

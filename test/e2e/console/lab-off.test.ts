@@ -72,6 +72,8 @@ describe('without the Lab', { skip: hasNoBrowser() }, () => {
 
     await drop('{"format":"compasso-simulation-1","seed":1,"profile":"","records":[null],"moments":[]}')
     await page.getByText('run.json is not a run of the simulator').waitFor()
+    await page.getByRole('button', { name: 'Play a sample run' }).click()
+    await page.getByText(/Seed \d+ \(crashes\): every promise was kept/).waitFor()
     await drop(readFileSync(good, 'utf8'))
     await page.getByText(/Seed 7 .* every promise was kept/).waitFor()
     assert.ok((await page.locator('.flight').count()) > 10)

@@ -4,12 +4,19 @@ import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Browser, Page } from 'playwright-core'
 import { connect } from '../../../src/client/client.ts'
+import { readServers } from '../../../src/console/course/servers.ts'
+import { rosterFromRef } from '../../../src/console/watch/roster.ts'
+import { askWith } from '../../../src/console/watch/servers.ts'
 import type { ChallengeState } from '../../../src/protocol/console/lab.ts'
-import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/clients/browser.ts'
+import { assertAccessible, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
 import { useLab } from '../../support/clients/lab.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { TEST_KEY } from '../../support/cluster/keys.ts'
+
+askWith(TEST_KEY.credentials)
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')
 
@@ -49,6 +56,46 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     await page.locator('.countdown').waitFor({ state: 'detached' })
     for (const rank of [1, 2, 3]) await stateOf(rank, 'good').waitFor()
     assert.equal(cluster.starts('server-2'), 2)
+  })
+
+  const rowOfClock = (rank: number): string => `.offsets tbody tr:nth-child(${rank})`
+
+  /** How far the corrected clocks are from the agreed time, ms; NaN for a server that does not answer. */
+  async function correctedClocks(page: Page): Promise<number[]> {
+    const cells = await page.locator('.offsets td:nth-child(4)').allInnerTexts()
+    assert.ok(!cells.includes('−0.0'), 'a zero has a minus sign')
+    return cells.map((text) => Number(text.replace('−', '-').replace(',', '')))
+  }
+
+  test('a server that is cut off is called so, and its wrong clock is corrected only once it is back', async (t) => {
+    t.after(() => useLab(cluster, '/heal'))
+    const readRoster = () => rosterFromRef(cluster.config.refUrl)
+    await waitFor(async () => {
+      const servers = await readServers(await readRoster(), [1, 2, 3])
+      return servers?.every(({ time }) => time?.errorMs != null)
+    }, 'a round to measure all clocks')
+    await useLab(cluster, '/faults', { kind: 'cut', servers: [2], seconds: 60 })
+    // The page opens after ref has forgotten the server, so the console cannot rely on what it has seen earlier.
+    await waitFor(async () => (await readRoster())?.servers[1]?.peer === null, 'ref to forget server 2')
+    const page = await openConsole(t, browser, cluster, 'clocks')
+    await shows(page, '.verdict', 'Server 2 is cut off')
+    await shows(page, rowOfClock(2), 'cut off')
+
+    await useLab(cluster, '/faults', { kind: 'clock', servers: [2], seconds: 60 })
+    const isWrong = async (): Promise<boolean> => Math.abs((await correctedClocks(page))[1]! - 5000) < 100
+    await waitFor(isWrong, 'the clock of server 2 to be 5 s ahead')
+    await sleep(2500)
+    assert.ok(await isWrong(), 'the clock is corrected without a coordinator')
+
+    // A fault replaces the earlier one of its kind. So the wrong clock lasts for another minute, and the cut ends.
+    await useLab(cluster, '/faults', { kind: 'clock', servers: [2], seconds: 60 })
+    await useLab(cluster, '/faults', { kind: 'cut', servers: [2], seconds: 1 })
+    await shows(page, rowOfClock(2), 'being corrected')
+    const agree = async (): Promise<boolean> => (await correctedClocks(page)).every((ms) => Math.abs(ms) < 100)
+    await waitFor(agree, 'the corrected clocks to agree')
+    // The agreed time has moved to the average, so the machine's clock is less than 5 s from it.
+    await shows(page, `${rowOfClock(2)} td:nth-child(2)`, /\+[23],\d{3}\./)
+    assert.doesNotMatch(cluster.log(), /the system's clock was set/)
   })
 
   /** Applies the rule of lesson 1 to what the page shows. */
@@ -104,6 +151,11 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
         for (const part of choice.split(' ')) await page.locator(`input[value="${part}"]`).press('Space')
         if (isRight && lesson === 1) await assertAccessible(page)
         await press(page, 'Find out')
+        // This experiment takes seconds, so it ends after the reload, and must be ticked off all the same.
+        if (isRight && answer === 'refused') {
+          await page.locator('.choices:disabled').waitFor()
+          await page.reload()
+        }
 
         const grade = await page.locator('.grade h2').textContent()
         const state = await useLab(cluster)
@@ -124,7 +176,10 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
       }
       if (answer === 'fenced') {
         const seen = await page.locator('.lesson-steps').innerText()
-        assert.match(seen, /Ana says “done”, with lease \d+ → lease_lost\s+Bento says “done”, with lease \d+ → OK/)
+        assert.match(
+          seen,
+          /Ana says “done”, with lease \d+ → refused: the lease is lost\s+Bento says “done”, with lease \d+ → OK/,
+        )
         assert.deepEqual(seen.match(/\w+: finish/g), Array(3).fill('Bento: finish'))
         const lines = () => linesOf(cluster.publicFiles(), 'server-1', 'queues.jsonl')
         await waitFor(() => lines().filter(({ op }) => op === 'delete').length === 2, 'both queues to be deleted')
@@ -140,16 +195,29 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     await waitFor(async () => (await count()) > before + 20, 'more messages with an OK')
   }
 
-  test('the promise holds against a kill, in Portuguese', async (t) => {
+  test('the promise holds against a kill, and no lesson ends the challenge unasked, in Portuguese', async (t) => {
     const page = await openConsole(t, browser, cluster, 'lab/challenge', { locale: 'pt-BR' })
     await press(page, 'Começar os três minutos')
     await press(page, /^Matar/)
     await page.locator('.countdown').waitFor()
     await moreAcknowledged()
     await assertAccessible(page)
+    await page.getByRole('link', { name: 'Um nome, dois donos' }).click()
+    await press(page, 'Começar')
+    await shows(page, 'dialog', 'Há um desafio em andamento')
+    await press(page, 'Cancelar')
+    await page.getByRole('link', { name: 'Desafio', exact: true }).click()
     await press(page, 'Conferir os arquivos agora')
     assert.equal(await page.locator('.grade h2').textContent(), 'A promessa se mantém')
     await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
+
+    await page.getByRole('link', { name: 'Um nome, dois donos' }).click()
+    await press(page, 'Começar')
+    await page.locator('input[value="one"]').press('Space')
+    await press(page, 'Descobrir')
+    await shows(page, '.event', 'recusado: já existe')
+    await shows(page, '.grade', 'Você acertou')
+    assert.equal((await useLab(cluster)).challenge?.phase, 'judged')
   })
 
   test('a lesson reports that one of its user names has a password', async (t) => {

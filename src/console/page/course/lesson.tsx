@@ -2,8 +2,9 @@
 import { effect } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { LabState, LessonState, Observation } from '../../../protocol/console/lab.ts'
+import type { ChallengeState, LabState, LessonState, Observation } from '../../../protocol/console/lab.ts'
 import type { FaultKind } from '../../../protocol/faults.ts'
+import { Question } from '../queues/actions.tsx'
 import { linkTo } from '../route.ts'
 import { type Arrow, ownTime } from '../score/notes.ts'
 import { Story } from '../score/story.tsx'
@@ -19,14 +20,28 @@ const passed = remembered('lessons', '')
 export const isPassed = (lesson: number): boolean => passed.value.split(' ').includes(String(lesson))
 const isRight = ({ phase, prediction, outcome }: LessonState): boolean => phase === 'graded' && prediction === outcome
 
-/** All pages see a lesson, but it counts only where the prediction was made. */
-let predictedHere = 0
+/** All pages see a lesson, but it counts only in the browser that has made the prediction: its number and choice. */
+const predictedHere = remembered('prediction', '')
 
 effect(() => {
   const run = lab.value?.lesson
-  if (run?.number !== predictedHere || run.phase !== 'graded') return
-  predictedHere = 0
+  if (run?.phase !== 'graded' || predictedHere.peek() !== `${run.number} ${run.prediction}`) return
+  predictedHere.value = ''
   if (isRight(run) && !isPassed(run.number)) passed.value += ` ${run.number}`
+})
+
+const isUnderWay = (challenge: ChallengeState | null): boolean =>
+  challenge !== null && challenge.phase !== 'judged' && challenge.phase !== 'failed'
+
+const endChallenge = () => ({
+  label: t('End the challenge', 'Encerrar o desafio'),
+  question: {
+    title: t('A challenge is running', 'Há um desafio em andamento'),
+    text: t(
+      'A lesson needs the cluster for itself. If you begin it, the challenge ends without a verdict.',
+      'Uma lição precisa do cluster só para ela. Se você a começar, o desafio termina sem veredito.',
+    ),
+  },
 })
 
 export function Lesson({ lesson, state }: { lesson: number; state: LabState }) {
@@ -35,12 +50,15 @@ export function Lesson({ lesson, state }: { lesson: number; state: LabState }) {
   const run = state.lesson?.number === lesson ? state.lesson : null
   const isAsked = run !== null && run.choices.length > 0
   const isOver = run?.phase === 'graded' || run?.phase === 'failed'
-  const start = () => order('lesson', { number: lesson })
+  const [isAskingToEnd, setAskingToEnd] = useState(false)
+  const begin = (): void => void order('lesson', { number: lesson })
+  const start = (): void => (isUnderWay(state.challenge) ? setAskingToEnd(true) : begin())
   const score = run && [...run.before, ...run.after].find((what) => what.type === 'score')
   return (
     <div class={`lesson ${text.choices === null && !isOver ? 'unsolved' : ''}`}>
       <p class="faint">{t(`Lesson ${lesson} of ${texts.length}`, `Lição ${lesson} de ${texts.length}`)}</p>
       <h1>{text.title}</h1>
+      {isAskingToEnd && <Question action={endChallenge()} onYes={begin} onClose={() => setAskingToEnd(false)} />}
       <ol class="lesson-steps">
         <Step title={t('The scene', 'A cena')} isReached isCurrent={run?.phase === 'preparing'}>
           <p>{text.scene}</p>
@@ -129,7 +147,7 @@ function Prediction({ run, text, servers }: { run: LessonState; text: LessonText
   const choice = Object.values(answers).join(' ')
   const submit = (event: Event): void => {
     event.preventDefault()
-    predictedHere = run.number
+    predictedHere.value = `${run.number} ${choice}`
     void order('prediction', { choice })
   }
   return (

@@ -1,12 +1,13 @@
 /** Opens a file that the simulator wrote, when it is chosen or dropped anywhere on the page. */
 import { signal } from '@preact/signals'
 import type { Recording } from '../../../protocol/console/recording.ts'
+import { request } from '../api.ts'
 import { linkTo } from '../route.ts'
 
 const FORMAT: Recording['format'] = 'compasso-simulation-1'
 
 /** `recording` is null if the file is something else. */
-export const opened = signal<{ file: File; recording: Recording | null } | null>(null)
+export const opened = signal<{ name: string; recording: Recording | null } | null>(null)
 
 export async function openRecording(file: File | undefined): Promise<void> {
   if (file === undefined) return
@@ -14,8 +15,15 @@ export async function openRecording(file: File | undefined): Promise<void> {
     .text()
     .then(JSON.parse)
     .catch(() => null)
-  opened.value = { file, recording: isRecording(value) ? value : null }
+  opened.value = { name: file.name, recording: isRecording(value) ? value : null }
   location.assign(linkTo('lab', 'simulator'))
+}
+
+/** The sample was recorded with `npm run sim -- --seed 32 --profile crashes --rage 3000 --trace sample-run.json`. */
+export async function openSample(): Promise<void> {
+  // The page's header says so if the console does not answer.
+  const recording = await request<Recording>('/page/course/sample-run.json').catch(() => null)
+  if (recording !== null) opened.value = { name: 'sample-run.json', recording }
 }
 
 export function acceptDroppedFiles(): void {

@@ -6,7 +6,7 @@ import { arrowsOf, isServer, layOut, type Note } from '../score/notes.ts'
 import { END, Player } from '../score/player.tsx'
 import { Score, Transcript } from '../score/score.tsx'
 import { number, processNamed, t } from '../words.ts'
-import { opened, openRecording } from './recording.ts'
+import { opened, openRecording, openSample } from './recording.ts'
 
 /** A passage has this many notes up to the chosen place, and after it. */
 const NOTES_BEFORE = 120
@@ -16,7 +16,7 @@ const MARK_LETTERS = 40
 const COMMAND = 'npm run sim -- --seed 7 --trace run.json'
 
 export function Simulator() {
-  const { file, recording } = opened.value ?? {}
+  const { name, recording } = opened.value ?? {}
   return (
     <>
       <h1>{t('Play a simulated run', 'Reproduza uma simulação')}</h1>
@@ -26,6 +26,11 @@ export function Simulator() {
           'O simulador submete um cluster inteiro a quedas e mensagens perdidas, em tempo virtual. Em um clone, grave uma execução com',
         )}{' '}
         <code class="command">{COMMAND}</code>
+      </p>
+      <p>
+        <button type="button" onClick={openSample}>
+          {t('Play a sample run, in which a server crashes', 'Reproduzir um exemplo, em que um servidor cai')}
+        </button>
       </p>
       <label class={`drop ${recording ? '' : 'empty'}`}>
         <input
@@ -42,7 +47,7 @@ export function Simulator() {
       </label>
       {recording === null && (
         <p class="notice bad" role="alert">
-          {file?.name}{' '}
+          {name}{' '}
           {t(
             'is not a run of the simulator. The name after --trace must end in .json.',
             'não é uma execução do simulador. O nome após --trace deve terminar em .json.',
