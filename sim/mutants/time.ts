@@ -42,7 +42,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'time: a clock that is set steps',
     file: 'core/time/physical.js',
-    find: 'clock.adjust -= jump;',
+    find: 'clock.adjust -= ms;',
     replace: '',
     ...clocks,
   },
