@@ -7,9 +7,11 @@
  * that ends a group contains its segment's number, so groups left over from an earlier use are never mistaken for new
  * ones.
  */
-import { fstatSync, openSync, renameSync, rmSync, statSync } from 'node:fs'
-import { type FileHandle, open, readdir, rename, unlink } from 'node:fs/promises'
+import { createWriteStream, fstatSync, openSync, renameSync, rmSync, statSync } from 'node:fs'
+import { readdir, rename, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 
 export const SEGMENT_BYTES = 16 << 20
 const LEAST_SEGMENT_BYTES = 256 << 10
@@ -78,20 +80,16 @@ export function makeSegment(directory: string, number: number, free: number | un
  */
 export async function makeFree(directory: string, number: number, bytes: number): Promise<void> {
   const path = unfinishedPath(directory)
-  let file: FileHandle | null = null
+  const pieces = Array.from({ length: Math.ceil(bytes / FILLING.length) }, (_, at) =>
+    FILLING.subarray(0, bytes - at * FILLING.length),
+  )
   try {
-    file = await open(path, 'w')
-    for (let offset = 0; offset < bytes; offset += FILLING.length) {
-      // On an open file, `writeFile` continues at the current place and writes everything.
-      await file.writeFile(FILLING.subarray(0, bytes - offset))
-    }
-    await file.sync()
+    // The stream takes one piece at a time, so it joins none.
+    await pipeline(Readable.from(pieces), createWriteStream(path, { flush: true, highWaterMark: 1 }))
     await rename(path, freePath(directory, number))
   } catch (error) {
     await unlink(path).catch(() => {})
     throw error
-  } finally {
-    await file?.close()
   }
 }
 
