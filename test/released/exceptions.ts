@@ -180,6 +180,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /queue retry plans trip --from charge/,
     reason: 'It expects the advice that a workflow can only be dropped, but that workflow can be retried with --from.',
   },
+  {
+    file: 'e2e/queues/workflow-ids',
+    test: /^workflows that have left their path/,
+    message: null,
+    reason: 'It counts the workflows that a command retries, but its worker may have tried them again by itself.',
+  },
   { file: 'e2e/nodes/tools', test: /^the script gives each verb/, message: null, reason: 'It reads the source code.' },
   {
     file: 'e2e/nodes/rabbitmqctl',

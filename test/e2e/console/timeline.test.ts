@@ -197,8 +197,8 @@ describe('the timeline of a workflow', { skip: hasNoBrowser() }, () => {
     await shows(page, '.queue-job h2', 'left its recorded path')
     await shows(page, '.queue-job > ol pre', 'charge')
     await renamed.worker.stop()
-    await serve(t, 'plans', month('charge'))
     await press(page, 'Retry')
+    await serve(t, 'plans', month('charge'))
     await shows(page, '.queue-job h2', 'done')
   })
 

@@ -76,12 +76,15 @@ test('workflows that have left their path are listed, and retried together', asy
   const flows = client.workflow('changing')
   await flows.set()
   let name = 'charge'
-  flows.work((job) => job.run(name, () => 1).then(() => job.waitFor('go')))
+  const work = () => flows.work((job) => job.run(name, () => 1).then(() => job.waitFor('go')))
+  const worker = work()
   for (const id of ['a', 'b']) await flows.start(id, null)
   await waitFor(async () => (await flows.counts()).parked === 2, 'the parking')
   name = 'charge card'
   for (const id of ['a', 'b']) await flows.signal(id, 'go', id)
   await waitFor(async () => (await client.call('queues', { queue: 'changing' })).queues[0]!.diverged === 2, 'both')
+  // Otherwise it would try them again by itself.
+  await worker.stop()
   assert.match(await run('queue jobs changing --state diverged'), / a +diverged .*recorded run "charge"/)
   assert.match(
     await run('job changing b'),
@@ -90,6 +93,7 @@ test('workflows that have left their path are listed, and retried together', asy
   assert.match(await run('doctor'), /erased or lost\s+can\s+only\s+be\s+dropped:[\s\S]*queue\s+drop\s+changing\s+ID/)
   name = 'charge'
   assert.equal(await run('queue retry changing --diverged'), '0: 2 jobs will run again\n')
+  work()
   assert.deepEqual([await flows.result('a'), await flows.result('b')], ['a', 'b'])
 })
 
