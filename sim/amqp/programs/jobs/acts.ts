@@ -120,7 +120,7 @@ const configure: Act = ({ stage: { random } }, client) =>
 const crash: Act = async ({ stage: { random } }, client) => {
   const queue = random.pick(QUEUES)
   const workflow = WORKFLOW_QUEUES.includes(queue)
-  const { lease, jobs } = await client.call('queue.take', { queue, max: 2, waits: true, workflow })
+  const { lease, jobs } = await client.call('queue.take', { queue, max: 2, waits: true, workflow, cancels: workflow })
   if (jobs.length > 0 && random.chance(0.7))
     await client.call('queue.finish', { queue, lease, released: jobs.map(({ n }) => n) })
 }
