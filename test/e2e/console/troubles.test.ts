@@ -64,8 +64,8 @@ describe('troubles and workers', { skip: hasNoBrowser() }, () => {
   test('a restart does not change since when a queue is in trouble', async (t) => {
     const page = await openConsole(t, browser, node, 'queues')
     const sinceIn = async (queue: string): Promise<string> => {
-      await page.goto('about:blank')
       await page.goto(`${node.http}/#queues/${queue}`)
+      await shows(page, 'h1', queue)
       return /Since [^,]+/.exec(await page.locator('.notice', { hasText: 'Since' }).innerText())![0]
     }
     const earlier = [await sinceIn('mail'), await sinceIn('old bills')]
