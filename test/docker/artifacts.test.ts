@@ -3,10 +3,12 @@
  * are built in a new clone, unless RELEASE_DIR names those that are about to be published.
  */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { promisify } from 'node:util'
 import { makeRepository, USER_ENV } from '../support/clients/installing.ts'
 import { CHECKOUT } from '../support/clients/python-package.ts'
 import { waitFor } from '../support/wait.ts'
@@ -41,9 +43,15 @@ async function projectWith(file: string, document: string, language: string): Pr
 const installWithNpm = (...packages: string[]): string =>
   `echo {} >package.json; npm install --prefer-offline --no-audit ${packages.map((one) => `'${files}/${one}'`).join(' ')} >&2`
 
+/** This compiles twice and builds an image, so it gets more time than a step of the manual. */
+async function buildInClone(): Promise<void> {
+  await shell(`git clone ${repository} clone`)
+  await promisify(execFile)('npm', ['run', 'release'], { cwd: join(home, 'clone'), env, timeout: 15 * MINUTE_MS })
+}
+
 before(async () => {
   await makeRepository(repository)
-  if (process.env.RELEASE_DIR === undefined) await shell(`git clone ${repository} clone; cd clone; npm run release`)
+  if (process.env.RELEASE_DIR === undefined) await buildInClone()
   const [, image] = /^Loaded image: (.*)/m.exec(await shell(`docker load --input '${files}/${IMAGE}'`))!
   await shell(`docker run --detach --name ${name} --health-interval 1s -p 127.0.0.1::5555 -p 127.0.0.1::8080 ${image}`)
   const health = (): Promise<string> => shell(`docker container inspect --format '{{.State.Health.Status}}' ${name}`)
