@@ -162,7 +162,7 @@ export type ResultOptions = {
 
 /** `set` keeps the settings that are left out, and `declare` resets them. For the limits, 0 means none. */
 export type QueueSettings = SettingOptions & {
-  /** For a new queue: the position after which it begins. By default, that is where its namesake was deleted, or 0. */
+  /** For a new queue: the position after which it begins; by default, where one of its name was deleted, or 0. */
   from?: number | 'last' | undefined
   /** How long finished jobs stay; up to seven days by default. A later call may only lengthen a chosen time. */
   keepMs?: number | undefined

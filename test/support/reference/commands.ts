@@ -3,14 +3,18 @@ import type { Command, Option } from 'commander'
 import { COMMON_HELP, createProgram } from '../../../src/cli/program.ts'
 import { linked } from './links.ts'
 import { code, fenced, page, table, wrap } from './markdown.ts'
+import { type CommonRows, commonRows } from './repeats.ts'
 
 const pathOf = (command: Command): string =>
   command.parent === null ? '' : `${pathOf(command.parent)} ${command.name()}`.trim()
+
+const withSubcommands = (command: Command): Command[] => [command, ...command.commands.flatMap(withSubcommands)]
 
 export async function renderCommands(): Promise<string> {
   const { commands } = await createProgram()
   const groups = [...new Set(commands.map((command) => command.helpGroup()))]
   const membersOf = (group: string): Command[] => commands.filter((command) => command.helpGroup() === group)
+  const common = commonRows(commands.flatMap(withSubcommands).flatMap(optionRows))
   return page('the help texts in src/cli', 'Commands', [
     wrap(`This page has the text that each command prints with \`--help\`. Run \`./compasso\` in a checkout, or
       \`docker compose exec ref compasso\` under Docker. Exit codes and formats are
@@ -18,7 +22,10 @@ export async function renderCommands(): Promise<string> {
     ...groups.flatMap((group) => [`**${group}**`, index(membersOf(group))]),
     '## Common to all commands',
     ...notes(COMMON_HELP),
-    ...commands.flatMap((command) => section(command, '##')),
+    '## Common options',
+    'A command takes those of these options that its usage line names.',
+    table(['option', 'meaning'], common.rows),
+    ...commands.flatMap((command) => section(command, '##', common)),
   ])
 }
 
@@ -40,8 +47,8 @@ function optionRows(command: Command): string[][] {
 }
 
 /** If a subcommand shares three or more options with an earlier one, a single row refers to those. */
-function shortOptionRows(command: Command): string[][] {
-  const rows = optionRows(command)
+function shortOptionRows(command: Command, common: CommonRows): string[][] {
+  const rows = optionRows(command).filter((row) => !common.has(row))
   const siblings = command.parent!.parent === null ? [] : command.parent!.commands
   for (const earlier of siblings.slice(0, siblings.indexOf(command))) {
     const known = new Set(optionRows(earlier).map(String))
@@ -53,20 +60,31 @@ function shortOptionRows(command: Command): string[][] {
   return rows
 }
 
-function section(command: Command, heading: string): string[] {
+/** The usage line names the command's common options, and keeps `[options]` if it has others. */
+function usage(command: Command, common: CommonRows): string {
+  const rows = optionRows(command)
+  const named = rows.filter(common.has).map(([flags]) => ` [${flags!.replaceAll('`', '').replace(/^-\w, /, '')}]`)
+  const others = named.length < rows.length ? ' [options]' : ''
+  return command
+    .createHelp()
+    .commandUsage(command)
+    .replace(' [options]', named.join('') + others)
+}
+
+function section(command: Command, heading: string, common: CommonRows): string[] {
   const help = command.createHelp()
   const rows = [
     ...command.registeredArguments.map((one) => [code(one.name()), linked(help.argumentDescription(one))]),
-    ...shortOptionRows(command),
+    ...shortOptionRows(command, common),
   ].filter(([, meaning]) => meaning !== '')
   return [
     `${heading} ${pathOf(command)}`,
     wrap(linked(command.description())),
-    fenced('text', help.commandUsage(command)),
+    fenced('text', usage(command, common)),
     rows.length > 0 ? table(['argument or option', 'meaning'], rows) : '',
     command.commands.length > 0 ? index(command.commands) : '',
     ...notes(addedHelp(command)),
-    ...command.commands.flatMap((one) => section(one, `${heading}#`)),
+    ...command.commands.flatMap((one) => section(one, `${heading}#`, common)),
   ]
 }
 

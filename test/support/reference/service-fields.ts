@@ -1,6 +1,7 @@
 /** The tables of a service's fields: of its request from the schema, and of its reply from the compiler's types. */
 import type { Parameter } from '../../../src/http/rpc/methods.ts'
 import { code, table } from './markdown.ts'
+import type { CommonRows } from './repeats.ts'
 
 type Schema = {
   type?: string | string[]
@@ -63,9 +64,29 @@ function requestRows(name: string, schema: Schema, isRequired: boolean, ofJob: r
   return [[code(name), either(typesOf(schema)), isRequired ? 'required' : byDefault, text + options], ...inner]
 }
 
-export function requestTable(parameters: readonly Parameter[], ofJob: readonly Parameter[]): string {
-  const rows = parameters.flatMap(({ name, schema, required }) => requestRows(name, schema, required, ofJob))
-  return rows.length === 0 ? '' : table(['request field', 'type', 'default', 'description'], rows)
+export const REQUEST_HEAD = ['request field', 'type', 'default', 'description']
+
+/** For each field of a request, its own row, and then those of the fields inside it. */
+export const requestFields = (parameters: readonly Parameter[], ofJob: readonly Parameter[]): string[][][] =>
+  parameters.map(({ name, schema, required }) => requestRows(name, schema, required, ofJob))
+
+/** What a field has in common with those of other services, where it may be required or not. */
+export const sharedRow = ([name, type, byDefault, text]: readonly string[]): string[] => [
+  name!,
+  type!,
+  byDefault === 'required' ? '' : byDefault!,
+  text!,
+]
+
+/** The names of a request's common fields, and the table of the others. */
+export function describeRequest(fields: readonly string[][][], common: CommonRows): [names: string[], table: string] {
+  const isCommon = (rows: readonly string[][]): boolean => rows.length === 1 && common.has(sharedRow(rows[0]!))
+  const names = fields
+    .filter(isCommon)
+    .flat()
+    .map(([name, , byDefault]) => (byDefault === 'required' ? name! : name!.replace(/`$/, '?`')))
+  const rows = fields.filter((one) => !isCommon(one)).flat()
+  return [names, rows.length === 0 ? '' : table(REQUEST_HEAD, rows)]
 }
 
 /** @param facts what follows a value's path in each of its lines of api/services.txt, such as `[].n: number` */
@@ -92,6 +113,16 @@ function member(name: string, facts: readonly string[]): string {
     : label(name, facts)
 }
 
+/** A list of maps with the same fields as an earlier one refers to that. */
+function members(fields: readonly [name: string, facts: string[]][]): string[] {
+  const types = fields.map(([, facts]) => replyType(facts))
+  return fields.map(([name, facts], index) => {
+    const first = types.indexOf(types[index]!)
+    const isRepeated = first < index && types[index]!.startsWith('list of {')
+    return isRepeated ? `${label(name, facts)}: like ${code(fields[first]![0])}` : member(name, facts)
+  })
+}
+
 function replyType(facts: readonly string[]): string {
   const fields = fieldsOf(facts)
   const isTuple = fields.some(([name]) => name === '0')
@@ -101,7 +132,7 @@ function replyType(facts: readonly string[]): string {
     .map((type) => (type.startsWith('"') ? code(type) : (WORDS[type] ?? type)))
   const items = after('[]', facts)
   if (items.length > 0) types.push(`list of ${replyType(items)}`)
-  if (fields.length > 0) types.push(`{${fields.map(([name, own]) => member(name, own)).join(', ')}}`)
+  if (fields.length > 0) types.push(`{${members(fields).join(', ')}}`)
   else if (after('.*', facts).length > 0) types.push('map')
   return either(types)
 }
@@ -111,5 +142,7 @@ export function replyTable(service: string, report: readonly string[]): string {
   const rows = fieldsOf(after(`${service} reply`, report))
     .filter(([name]) => !['clock', 'timestamp', 'stale'].includes(name))
     .map(([name, facts]) => [label(name, facts), replyType(facts)])
+  const [name, type] = rows[0] ?? []
+  if (rows.length === 1 && name === '`status`') return `The reply's ${name} is ${type}.`
   return rows.length === 0 ? '' : table(['reply field', 'type'], rows)
 }

@@ -8,7 +8,8 @@ import type { Service } from '../../../src/protocol/service.ts'
 import { ALIASES, createApplication, type State } from '../../../src/services/index.ts'
 import { readSource, readSources, unstarred } from './comments.ts'
 import { code, page, table, wrap } from './markdown.ts'
-import { replyTable, requestTable } from './service-fields.ts'
+import { commonRows } from './repeats.ts'
+import { describeRequest, REQUEST_HEAD, replyTable, requestFields, sharedRow } from './service-fields.ts'
 
 const GROUPS: Readonly<Record<string, RegExp>> = {
   Jobs: /^(enqueue|queue)/,
@@ -46,7 +47,7 @@ function describeNeeds(service: Service<State>, state: State): string {
   if (needs == null) return 'a key with all rights'
   const rights = Object.entries(needs)
     .filter(([, fields]) => fields.length > 0)
-    .map(([right, fields]) => `${code(`--${right}`)} for ${fields.map(code).join(' and ')}`)
+    .map(([right, fields]) => `${code(`--${right}`)} for ${[...new Set(fields)].map(code).join(' and ')}`)
   return rights.join(', and ') || 'no right'
 }
 
@@ -63,24 +64,29 @@ export function renderServices(): string {
     if (groups.filter(({ members }) => members.includes(name)).length !== 1)
       throw new Error(`${name} must be a service in exactly one of GROUPS`)
 
+  const fieldsOf = (name: string): string[][][] =>
+    requestFields(methods.get(name)!.parameters, methods.get('enqueue')!.parameters)
+  const common = commonRows(
+    names
+      .flatMap(fieldsOf)
+      .filter((rows) => rows.length === 1)
+      .flat()
+      .map(sharedRow),
+  )
+
   function section(name: string): string[] {
     const service = app.services.get(name)!
+    const [shared, request] = describeRequest(fieldsOf(name), common)
     const reply = replyTable(name, report)
     if (reply === '' && !contracts.has(name)) throw new Error(`${name} needs a @contract that describes its reply`)
     const traits = [
       `- Kind: ${service.ack}${'log' in service ? ' write' : ''}`,
       `- Needs: ${describeNeeds(service, state)}`,
       ...Object.entries(ALIASES).flatMap(([alias, of]) => (of.name === name ? [`- Alias: ${code(alias)}`] : [])),
+      ...(shared.length === 0 ? [] : [`- [Takes](#common-fields): ${shared.join(', ')}`]),
     ]
     const contract = (contracts.get(name) ?? []).map((paragraph) => wrap(paragraph))
-    return [
-      `### ${code(name)}`,
-      wrap(service.summary),
-      traits.join('\n'),
-      requestTable(methods.get(name)!.parameters, methods.get('enqueue')!.parameters),
-      reply,
-      ...contract,
-    ]
+    return [`### ${code(name)}`, wrap(service.summary), traits.join('\n'), request, reply, ...contract]
   }
 
   const link = (name: string): string => `[${code(name)}](#${name.replace(/\W/g, '')})`
@@ -90,6 +96,9 @@ export function renderServices(): string {
       ['group', 'services'],
       groups.map(({ title, members }) => [title, members.map(link).join(', ')]),
     ),
+    '## Common fields',
+    'A request has those of these fields that its service names under "Takes", besides those in its own table.',
+    table(REQUEST_HEAD, common.rows),
     ...groups.flatMap(({ title, members }) => [`## ${title}`, ...members.flatMap(section)]),
   ])
 }

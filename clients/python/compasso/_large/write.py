@@ -13,7 +13,7 @@ from .value import MOST_BYTES
 
 # Only erasures and long pauses end an upload early, so a second attempt nearly always succeeds.
 MOST_ATTEMPTS = 10
-# All uploads of a request are open at once, and a cluster has room for only 1,000.
+# All uploads of a request are open at once, and a cluster allows only 1,000.
 MOST_VALUES = 100
 
 
@@ -91,7 +91,7 @@ def _draw_names(request: LargeRequest) -> list[str]:
 
 
 def _needs_uploads(request: LargeRequest) -> Script[bool]:
-    """H9: a write that lacks room, or finds its jobs by their names, gets its answer without them."""
+    """H9: a write to a full queue, or one that finds its jobs by their names, gets its answer without them."""
     if (outline := request.outline()) is None:
         return True
     try:

@@ -69,7 +69,7 @@ class Senders:
         return self._wait_sender.is_answered and not self.is_withdrawing
 
     def withdraw(self, keys: set[str]) -> None:
-        """For cancelled operations. A step that waits for room in its queue must not be added any more."""
+        """For cancelled operations. A step that waits because its queue is full must not be added any more."""
         for sender in self._step_senders.values():
             sender.withdraw(keys)
 

@@ -33,7 +33,7 @@ class StepSender:
     ) -> None:
         self.unsent: list[Step] = []
         self.is_full = False
-        """Whether the next step waits for room in its queue."""
+        """Whether the next step waits because its queue is full."""
         self.withdrawn: set[str] = set()
         """The keys of the cancelled steps of which it is still open whether they will be stored."""
         self._parent = parent

@@ -52,7 +52,7 @@ export function addSet(queue: Command): void {
     .option('--channel <channel>', "the channel whose messages are its jobs (default: the queue's name)")
     .option(
       '--from <position>',
-      'where a new queue begins: after a position, or "last" (default: after its namesake, or 0)',
+      'where a new queue begins: after a position, or "last" (default: where one of its name was deleted, or 0)',
       readFrom,
     )
   for (const setting of SETTINGS) if (setting.kind !== 'switch') command.addOption(optionOf(setting))
