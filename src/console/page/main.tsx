@@ -51,7 +51,11 @@ function Console() {
         </a>
         <nav aria-label={t('Pages', 'Páginas')}>
           {PAGES.map(({ name, title }) => (
-            <a key={name} href={linkTo(name)} aria-current={name === current.name ? 'page' : undefined}>
+            <a
+              key={name}
+              href={linkTo(name)}
+              aria-current={name === current.name && !showsLogin() ? 'page' : undefined}
+            >
               {title()}
             </a>
           ))}
