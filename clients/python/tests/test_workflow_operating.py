@@ -223,7 +223,7 @@ class Rules(handle.Scene):
         self.work(flows, handler)
         flows.start("a", None)
         self.until_parked(flows)
-        with self.assertRaisesRegex(CallError, "job.shield may have undone its earlier work"):
+        with self.assertRaisesRegex(CallError, "job.shield may have undone earlier work"):
             flows.retry("a", from_="charge")
         flows.retry("a", from_="refund")
         flows.signal("a", "end")

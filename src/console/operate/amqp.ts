@@ -12,7 +12,7 @@ import { mayAnswer, type Processes } from '../watch/processes.ts'
 
 const CLOSING = z.strictObject({ id: z.string().max(100) })
 const CALL = z.strictObject({ method: z.string(), path: z.string().max(4000), body: z.unknown().optional() })
-/** The console may be open to everybody, so it reaches no users, policies or messages through the management API. */
+/** The console may be open to everybody, so through the management API it reads no messages, users or policies. */
 const PAGE_CALLS = [
   /^GET (vhosts|(exchanges|queues|bindings)(\/[^/?]+)?)(\?.*)?$/,
   /^(GET|PUT|DELETE) (exchanges|queues)(\/[^/?]+){2}(\?if-empty=true)?$/,

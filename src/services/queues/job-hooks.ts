@@ -35,7 +35,7 @@ export { restartPlainParent } from './waits/plain-parents.ts'
 // The links between a parent and its steps, which follow a job when it dies or closes.
 export { findLink, hasLink, visitLinks } from './waits/step-packing.ts'
 // Which workflows a worker of 0.5.0 may have begun.
-export { describeUnnumbered, hasUnnumbered, noteNumbering } from './workflows/numbering.ts'
+export { describeUnnumbered, findUnnumbered, noteNumbering } from './workflows/numbering.ts'
 // What a retry and a report of progress do to a workflow's record, and which of its waits takes which signal.
 export { reopen, whyStaysDead } from './workflows/reopening.ts'
 export { noteProgress } from './workflows/rows.ts'

@@ -15,7 +15,7 @@ import { isCount } from '../../protocol/replica.ts'
 import { namesEndedLeases, notesWaits } from '../../upgrade/stored-rules.ts'
 import { endLease, maxAttempts } from './attempts.ts'
 import { findFirst } from './heap.ts'
-import { DELIVERY_ORDER_KINDS, hasBegunWait, hasUnnumbered, isKeyHeld, noteNumbering, resume } from './job-hooks.ts'
+import { DELIVERY_ORDER_KINDS, findUnnumbered, hasBegunWait, isKeyHeld, noteNumbering, resume } from './job-hooks.ts'
 import { addDeliveryOrder, addLease, isWaiting, letWait, noteWorker, stateWhenDue } from './jobs.ts'
 import type { MemoryState } from './memory-limits.ts'
 import { isLarge } from './message.ts'
@@ -167,7 +167,7 @@ export function applyTake(event: QueueEvent, queue: Queue, allQueues: Queues, le
   if (demand === null) return 'bad_request'
   // Workflows and other jobs need different workers (invariant Q98 in workflows/README.md).
   if (queue.isWorkflow !== (body.workflow === true)) return null
-  if (body.cancels !== true && hasUnnumbered(queue)) return 'unavailable'
+  if (body.cancels !== true && findUnnumbered(queue) > 0) return 'unavailable'
   if (isOvertaken(queue, demand.takeSeq)) return null
   // This records the listener's `turn`, and returns the jobs of a stray lease to the queue first.
   if (isCount(demand.takeSeq)) beginNumberedTake(allQueues, queue, event)

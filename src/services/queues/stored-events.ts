@@ -132,7 +132,7 @@ export const againEvent = z.object({
 export const interruptEvent = z.object({
   lease: storedWhole(1),
   jobs: oneJob,
-  seen: storedWhole(0),
+  seen: storedWhole(0).optional(),
   shielded: storedWhole(1).optional(),
   waits: z.array(z.object({ kind: z.enum(['sleep', 'signal']), name: storedWhole(1), index: storedWhole(0) })),
   steps: z.array(storedWhole(1)),

@@ -130,7 +130,7 @@ workflowTest('no retry ships an order that a shield has refunded, but one may me
     }
   })
   const { id, result } = await orders.add(null)
-  const refusal = { reason: 'final', message: /job.shield may have undone its earlier work; drop it/ }
+  const refusal = { reason: 'final', message: /job.shield may have undone earlier work; drop/ }
   await assert.rejects(result(), /refund/)
   broken.clear()
   await assert.rejects(orders.retry(id, { from: 'ship' }), refusal)
@@ -139,6 +139,27 @@ workflowTest('no retry ships an order that a shield has refunded, but one may me
   for (const from of [undefined, 'ship', 'charge']) await assert.rejects(orders.retry(id, { from }), refusal)
   assert.deepEqual(effects, ['charge', 'refund'])
 })
+
+for (const goesOn of [false, true])
+  workflowTest(
+    `no retry repeats a ${goesOn ? 'closed' : 'dead'} child whose own child has undone its work`,
+    async ({ flows }) => {
+      const [tours, trips, hotels] = [await flows('flows'), await flows('trips'), await flows('hotels')]
+      hotels.work(QUIET, async (job) => {
+        await job.run('charge', () => {})
+        await job.run('book', decline).finally(() => job.shield(() => job.run('refund', () => {})))
+      })
+      trips.work(QUIET, (job) => job.step('hotel', hotels, null))
+      tours.work(QUIET, async (job) => {
+        await job.run('plan', () => {})
+        await job.step('trip', trips, null).finally(() => goesOn && job.run('alert', () => {}))
+      })
+      const { id, result } = await tours.add(null)
+      await assert.rejects(result(), /declined/)
+      for (const from of ['trip', 'plan'])
+        await assert.rejects(tours.retry(id, { from }), { reason: 'final', message: /job.shield may have undone/ })
+    },
+  )
 
 workflowTest('a retry from a name without an outcome changes nothing', async ({ flows, cluster }) => {
   const orders = await flows('flows')

@@ -93,13 +93,21 @@ test('a worker of 0.5.0 gets no workflow while one that has begun with other ids
   park(begun)
   const { n } = start('next')
   signal('next', 'early')
-  assert.match(call('queue.take', older).description, /other ids from this worker; upgrade its library/)
+  assert.match(call('queue.take', older).description, new RegExp(`other ids to the runs of job ${begun.n} `))
   // This take was accepted before its server knew of the other one.
   assert.equal(bench.apply('queues', { op: 'take', ...older, now: bench.now, max: 1 }), 'unavailable')
   call('queue.drop', { queue: 'trips', ids: ['begun'] })
   const next = take()
   assert.equal(next.n, n)
   assert.equal(finish(next).status, 'OK')
+})
+
+test('a shield does not mark the races before it as cancelled', () => {
+  const { call, begin, run, outcomes } = createRecordBench()
+  const job = begin()
+  run(job, 'charge', { result: 1 })
+  assert.equal(call('workflow:interrupt', { ...job, shielded: 1 }).status, 'OK')
+  assert.deepEqual(outcomes(job), ['run done 1'])
 })
 
 test('the stored state of cancellations keeps its meaning', () => {
@@ -118,5 +126,5 @@ test('the stored state of cancellations keeps its meaning', () => {
   const [trips, steps] = [state.queues.byName.get('trips')!, state.queues.byName.get('steps')!]
   assert.deepEqual([steps.stopping?.size, trips.dropped], [1, 1])
   assert.ok([...trips.jobs.values()].every(({ n }) => n < trips.numberedUpTo!) && trips.numbersUntil! > 0)
-  assert.ok(trips.waits!.records!.tables.slice(-3).every(({ size }) => size > 0))
+  assert.ok(trips.waits!.records!.tables.slice(-4).every(({ size }) => size > 0))
 })

@@ -317,7 +317,7 @@ class Execution:
     def _has_told_cluster(self) -> bool:
         """Sends what must be stored before anything new may start."""
         if self._senders.has_settled_withdrawn:
-            self._interrupts.send(self._replay.seen)
+            self._interrupts.send()
         if self._deadline == "unsent" and self._handler_end is None and (at := self._host.deadline_at) is not None:
             self._senders.add_deadline(max(0, math.ceil(1000 * (at - time.monotonic()))))
             self._deadline = "sent"

@@ -4,6 +4,8 @@ Their endings then come like any others. The first request also marks in the rec
 Others say when the handler has entered a shield, whose work may undo all that came before.
 """
 
+import math
+
 from .._codec import Data
 from .._errors import CallError
 from .._handle import PART_JOBS
@@ -40,12 +42,11 @@ class Interrupts:
         self._is_due |= bool(operations) or seen < self._first_seen
         self._first_seen = min(self._first_seen, seen)
 
-    def send(self, seen: int) -> None:
+    def send(self) -> None:
         """Call this only when the operations that will be stored are."""
         if self.is_idle or self._is_sending:
             return
-        if self.shielded > self._sent_shielded:
-            self._first_seen = min(self._first_seen, seen)
+        seen = self._first_seen if math.isfinite(self._first_seen) else None
         self._sent_shielded = self.shielded
         part, self._unsent = self._unsent[:PART_JOBS], self._unsent[PART_JOBS:]
         steps = [one.key for one in part if one.demand.kind == "step"]
@@ -55,7 +56,7 @@ class Interrupts:
             if one.demand.kind != "step"
         ]
         self._is_due, self._is_sending = bool(self._unsent), True
-        fields = self._parent.fields(seen=self._first_seen, shielded=self.shielded, waits=waits, steps=steps)
+        fields = self._parent.fields(seen=seen, shielded=self.shielded, waits=waits, steps=steps)
         self._parent.ask("workflow:interrupt", fields, self._hear)
 
     def _hear(self, reply: Data | CallError) -> None:

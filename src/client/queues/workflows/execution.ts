@@ -338,7 +338,7 @@ export class Execution {
 
   /** Sends what must be stored before anything new may start. @returns whether that is done */
   #hasToldCluster(): boolean {
-    if (this.#senders.hasSettledWithdrawn) this.#interrupts.send(this.#replay.seen)
+    if (this.#senders.hasSettledWithdrawn) this.#interrupts.send()
     if (this.#deadline === 'unsent' && this.#handlerEnd === null) {
       this.#senders.addDeadline(Math.max(0, Math.ceil(this.#host.deadlineAt! - performance.now())))
       this.#deadline = 'sent'

@@ -43,14 +43,11 @@ export class Interrupts {
     this.#firstSeen = Math.min(this.#firstSeen, seen)
   }
 
-  /**
-   * Call this only when the operations that will be stored are.
-   * @param seen the highest end that the handler has got
-   */
-  send(seen: number): void {
+  /** Call this only when the operations that will be stored are. */
+  send(): void {
     if (this.isIdle || this.#isSending) return
     const { shielded } = this
-    if (shielded > this.#sentShielded) this.#firstSeen = Math.min(this.#firstSeen, seen)
+    const seen = Number.isFinite(this.#firstSeen) ? this.#firstSeen : undefined
     this.#sentShielded = shielded
     const { parent, ask, endings, onChange, onFailure } = this.#host
     const { queue, n, lease } = parent
@@ -59,7 +56,7 @@ export class Interrupts {
     const waits = part.filter(({ kind }) => kind !== 'step').map(({ kind, name, index }) => ({ kind, name, index }))
     this.#isDue = this.#unsent.length > 0
     this.#isSending = true
-    ask('workflow:interrupt', { queue, n, lease, seen: this.#firstSeen, shielded, waits, steps }).then(({ ends }) => {
+    ask('workflow:interrupt', { queue, n, lease, seen, shielded, waits, steps }).then(({ ends }) => {
       this.#isSending = false
       endings.noteNewest(ends as number)
       onChange()

@@ -64,14 +64,16 @@ export class Records {
   hasLaterTables = false
   /** Rows of job and the time since which it has diverged. */
   readonly #divergedSince = new Table()
-  /** Rows of job, and the lowest `seen` and the highest `shielded` of its `workflow:interrupt`. */
+  /** Rows of job and the lowest `seen` of its `workflow:interrupt`. */
   readonly #interrupts = new Table()
   /** Rows of job, name, index and `seen`, for the runs during which something else has ended. */
   readonly #seen = new Table()
+  /** Rows of job, its step or 0 for itself, and the highest `shielded` of that workflow or of one below it. */
+  readonly #shields = new Table()
 
   get tables(): Table[] {
     const first = [this.diverged, this.#heads, this.#runs, this.#taken, this.#dedupes, this.#progress]
-    return this.hasLaterTables ? [...first, this.#divergedSince, this.#interrupts, this.#seen] : first
+    return this.hasLaterTables ? [...first, this.#divergedSince, this.#interrupts, this.#seen, this.#shields] : first
   }
 
   get size(): number {
@@ -146,15 +148,20 @@ export class Records {
     return this.#interrupts.find([job])?.[1]
   }
 
-  /** @returns the highest end that the handler had got when it entered a shield, or 0 */
-  shieldedUpTo(job: number): number {
-    return this.#interrupts.find([job])?.[2] ?? 0
+  noteInterrupt(job: number, seen: number): void {
+    const lowest = Math.min(seen, this.firstInterruptOf(job) ?? seen)
+    this.#interrupts.delete([job])
+    this.#addLater(this.#interrupts, [job, lowest])
   }
 
-  noteInterrupt(job: number, seen: number, shielded: number): void {
-    const row = [job, Math.min(seen, this.firstInterruptOf(job) ?? seen), Math.max(shielded, this.shieldedUpTo(job))]
-    this.#interrupts.delete([job])
-    this.#addLater(this.#interrupts, row)
+  shieldedUpTo(job: number, step: number): number {
+    return this.#shields.find([job, step])?.[2] ?? 0
+  }
+
+  noteShield(job: number, step: number, shielded: number): void {
+    const highest = Math.max(shielded, this.shieldedUpTo(job, step))
+    this.#shields.delete([job, step])
+    this.#addLater(this.#shields, [job, step, highest])
   }
 
   /** @returns since when the job has diverged, which is `now` if that is new */
@@ -213,7 +220,8 @@ export class Records {
 
   /** For a workflow that begins again. */
   forgetEntries(job: number): void {
-    for (const table of [this.#progress, this.#runs, this.#taken, this.#interrupts, this.#seen]) deleteJob(table, job)
+    for (const table of [this.#progress, this.#runs, this.#taken, this.#interrupts, this.#seen, this.#shields])
+      deleteJob(table, job)
     this.forgetDivergence(job)
   }
 

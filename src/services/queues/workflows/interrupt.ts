@@ -9,7 +9,7 @@ import { hashOf } from '../../../protocol/hash.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { orderedService } from '../../define.ts'
-import { omissible, optional, optionalText, whole } from '../../schema.ts'
+import { omissible, optional, optionalText } from '../../schema.ts'
 import { findQueue, jobField, leaseField, listOf, mapOf, noQueue, queueField, waitNameField } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { describeLostParent, isJobInLease } from '../steps/line.ts'
@@ -23,9 +23,9 @@ import { recordCancellation } from './cancel.ts'
 import { noteStepChange } from './going-on.ts'
 import { describePlainQueue } from './kind.ts'
 import { mayHaveBegun } from './numbering.ts'
-import { shieldedUpTo } from './reopening.ts'
 import { recordsFor } from './rows.ts'
 import { findRunning, indexField } from './running.ts'
+import { noteShield, shieldedUpTo } from './shields.ts'
 
 type WaitId = Pick<Wait, 'kind' | 'name' | 'index'>
 
@@ -41,7 +41,7 @@ const schema = z.object({
   queue: queueField,
   n: jobField,
   lease: leaseField,
-  seen: whole(0, Number.MAX_SAFE_INTEGER, 'the highest `end` that the handler had got when it cancelled these'),
+  seen: optional(0, Number.MAX_SAFE_INTEGER, 'the highest `end` that the handler had got when it cancelled these'),
   waits: omissible(listOf(askedWait, 'the sleeps and waits')),
   steps: omissible(listOf(dedupeField, 'the steps, each by its `dedupe`')),
   shielded: optional(0, Number.MAX_SAFE_INTEGER, 'the highest `end` that it had got when it last entered a shield'),
@@ -76,7 +76,8 @@ export const interrupt = orderedService({
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
   prepare(request, state: QueueState, { now }) {
-    const { n, lease, seen } = request
+    const { n, lease } = request
+    const seen = request.seen ?? undefined
     const queue = findRunning(request, state, 'workflow:interrupt')
     if ('refusal' in queue) return queue
     const asked = (request.waits ?? []).map(({ kind, name, index }) => ({
@@ -88,11 +89,12 @@ export const interrupt = orderedService({
     const steps = (request.steps ?? []).map((dedupe) => links?.get(hashOf(dedupe!))).filter(mayCancel)
     const waits = findWaits(queue, n, asked).map(({ kind, name, index }) => ({ kind, name, index }))
     const shielded = (request.shielded ?? 0) > shieldedUpTo(queue, n) ? request.shielded : undefined
-    const isNoted = !shielded && seen >= (queue.waits?.records?.firstInterruptOf(n) ?? Number.POSITIVE_INFINITY)
+    const first = queue.waits?.records?.firstInterruptOf(n) ?? Number.POSITIVE_INFINITY
+    const isNoted = shielded === undefined && (seen ?? first) >= first
     if (isNoted && steps.length + waits.length === 0) return { data: replyOf(queue, n) }
     const numbers = steps.map((step) => step.n)
     const head = { op: 'interrupt', queue: queue.name, now, lease, jobs: [n] }
-    return { body: { ...head, seen, ...(shielded && { shielded }), waits, steps: numbers } }
+    return { body: { ...head, seen, shielded, waits, steps: numbers } }
   },
   reasons: { bad_request: 'wrong_kind', not_found: 'unknown_queue' },
   describe(code, request) {
@@ -107,7 +109,9 @@ export function applyInterrupt(event: QueueEvent, queue: Queue, allQueues: Queue
   if (data === undefined) return 'bad_request'
   const [n] = data.jobs
   if (!queue.isWorkflow || !isJobInLease(queue, n, data.lease)) return 'lease_lost'
-  recordsFor(queue, n).noteInterrupt(n, data.seen, data.shielded ?? 0)
+  const records = recordsFor(queue, n)
+  if (data.seen !== undefined) records.noteInterrupt(n, data.seen)
+  if (data.shielded !== undefined) noteShield(allQueues, queue, n, data.shielded)
   endDueWaits(queue, n, event.now)
   for (const wait of findWaits(queue, n, data.waits)) endWait(queue, wait, 'cancelled')
   const changed = new Set<Queue>()

@@ -30,16 +30,16 @@ export function mayHaveBegun({ jobs }: Queue, n: number): boolean {
   return job !== undefined && (job.lastLine > 0 || job.attempt > 0 || job.lease > 0)
 }
 
-/** Whether a take without `cancels` would change the ids of an open workflow's runs. */
-export function hasUnnumbered(queue: Queue): boolean {
+/** @returns an open workflow whose runs would get other ids from a take without `cancels`, or 0 */
+export function findUnnumbered(queue: Queue): number {
   const { jobs, numberedUpTo = 0, unnumberedUpTo = 0 } = queue
-  if (unnumberedUpTo <= numberedUpTo) return false
+  if (unnumberedUpTo <= numberedUpTo) return 0
   for (const n of jobs.numbersAfter(numberedUpTo)) {
     if (n > unnumberedUpTo) break
-    if (mayHaveBegun(queue, n)) return true
+    if (mayHaveBegun(queue, n)) return n
   }
-  return false
+  return 0
 }
 
-export const describeUnnumbered = (queue: string): string =>
-  `queue ${quote(queue)} has open workflows whose runs would get other ids from this worker; upgrade its library`
+export const describeUnnumbered = (queue: string, job = 'a job'): string =>
+  `this worker would give other ids to the runs of ${job} of queue ${quote(queue)}; upgrade it, or drop that job`

@@ -8,12 +8,9 @@ import { keepsFailure, setState, withAncestors } from '../steps/links.ts'
 import type { Queue, Queues, Step } from '../types.ts'
 import { type Head, NO_HEAD } from '../waits/record-tables.ts'
 import { changePackedSteps } from '../waits/step-packing.ts'
+import { SHIELDED, shieldedUpTo } from './shields.ts'
 
 export const headOf = ({ waits }: Queue, n: number): Head => waits?.records?.headOf(n) ?? NO_HEAD
-
-export const shieldedUpTo = ({ waits }: Queue, n: number): number => waits?.records?.shieldedUpTo(n) ?? 0
-
-export const SHIELDED = 'job.shield may have undone its earlier work; drop it, and start one with another id'
 
 const REWIND = 'unless it has undone earlier work, retry it from that operation; otherwise drop it'
 

@@ -26,8 +26,9 @@ import { packSteps, unpackSteps } from '../waits/step-packing.ts'
 import type { Wait } from '../waits/tables.ts'
 import { noteStepChange } from './going-on.ts'
 import { GIVE_N_OR_ID, idField, labelOf, type Named, namesOneJob, needsWorkflows, numberOf } from './kind.ts'
-import { headOf, SHIELDED, shieldedUpTo, whyKeptByParent } from './reopening.ts'
+import { headOf, whyKeptByParent } from './reopening.ts'
 import { recordsFor } from './rows.ts'
+import { SHIELDED, shieldedUpTo } from './shields.ts'
 
 type Entries = { runs: Run[]; waits: Wait[]; steps: Omit<Step, 'workflow'>[] }
 
@@ -64,11 +65,11 @@ export function findOutcome(
   ]
   const found = named.length > 0 ? named : steps.filter((step) => String(step.n) === from)
   const end = found.reduce((last, one) => Math.max(last, one.end), 0)
-  if (end > shieldedUpTo(queue, n)) return end
-  if (end > 0)
-    return {
-      refusal: refuse('bad_request', `${labelOf(request)} has gone on from ${quote(from)}, and ${SHIELDED}`, 'final'),
-    }
+  if (end > 0 && !passesShield(queue, n, end)) return end
+  if (end > 0) {
+    const problem = `${labelOf(request)} cannot go back to ${quote(from)}, because ${SHIELDED}`
+    return { refusal: refuse('bad_request', problem, 'final') }
+  }
   const why =
     found.length > 0 ? `has no outcome of ${quote(from)} yet` : `has no operation with the name ${quote(from)}`
   return { refusal: refuse('not_found', `${labelOf(request)} ${why}; nothing was changed`) }
@@ -93,6 +94,10 @@ export function forgottenFrom(queue: Queue, n: number, from: number): Entries {
   }
 }
 
+const passesShield = (queue: Queue, n: number, from: number): boolean =>
+  from <= shieldedUpTo(queue, n) ||
+  forgottenFrom(queue, n, from).steps.some((step) => shieldedUpTo(queue, n, step.n) > 0)
+
 const schema = z
   .object({ queue: queueField, n: omissible(jobField), id: idField, from: waitNameField(fromDescription) })
   .refine(namesOneJob, GIVE_N_OR_ID)
@@ -104,8 +109,8 @@ const describe = (code: ErrorCode, request: z.output<typeof schema>): string =>
  * @contract workflow:rewind
  * The workflow is due at once, with all its attempts. It forgets the named outcome, all later failures, and the
  * operations that it may have begun after that outcome; [`workflow:record`](#workflowrecord) lists them with `rewind`.
- * Forgotten steps that are still open are dropped, and the signals of forgotten waits stay spent. An outcome from
- * before a shield is `final`.
+ * Forgotten steps that are still open are dropped, and the signals of forgotten waits stay spent. It is refused
+ * as `final` if it would go back behind a shield, also that of a child.
  */
 export const rewind = orderedService({
   name: 'workflow:rewind',
@@ -143,7 +148,7 @@ export function applyRewind(event: QueueEvent, queue: Queue, allQueues: Queues, 
   if (!queue.jobs.has(n)) return 'not_found'
   if (headOf(queue, n).round !== data.round || whyKeptByParent(allQueues, queue, n, false) !== null)
     return 'bad_request'
-  if (data.from <= shieldedUpTo(queue, n)) return 'bad_request'
+  if (passesShield(queue, n, data.from)) return 'bad_request'
   endLeases(queue, body.ends, now, level)
   restartJob(allQueues, queue, queue.jobs.get(n)!, event)
   const records = recordsFor(queue, n)
