@@ -2,7 +2,7 @@
 import { shellArguments } from './shell.ts'
 import { OF_QUEUES, OF_SCHEDULES, type Row, type Words } from './troubles.ts'
 
-/** A function gives the arguments of a command. It gets the options that follow, because they may have to come first. */
+/** A function gives the arguments of a command. It gets the options that follow, which may have to come first. */
 type Value = string | number | Words | ((options: string) => string)
 export type Values = Readonly<Record<string, Value>>
 
@@ -45,7 +45,7 @@ type TroubledQueue = {
 /** `name` is the queue's name for people, and `typed` makes the arguments of a command that begin with the queue. */
 export type QueueNaming = { name: string; typed(names: readonly string[], ...options: string[]): string }
 
-/** `isReported` says that it is one of the queue's `troubles`. Without `hasRemedy`, another one's remedy comes first. */
+/** `isReported` says that it is one of the queue's `troubles`. Without `hasRemedy`, another remedy comes first. */
 export type QueueDiagnosis = Diagnosis & Reported & { isReported: boolean; hasRemedy: boolean }
 
 /** A server of a later version may report a kind that the table lacks. */

@@ -13,7 +13,7 @@ export type Row = {
   /** The whole diagnosis, if that says more than the name. */
   found?: Words
   remedy: Words
-  /** Set if a server can only know since when it has watched the trouble, which may be older than that server's start. */
+  /** Set if a server can only know since when it has watched the trouble, which may be older than its start. */
   isWatched?: true
 }
 

@@ -9,7 +9,7 @@ import { recordsFor } from './rows.ts'
 
 export const SHIELDED = 'job.shield may have undone earlier work; drop the workflow, and start one with another id'
 
-/** @returns the highest end that the handler of the workflow, or of that step, had got when it entered a shield; or 0 */
+/** @returns the highest end that the workflow's handler, or that step's, had got when it entered a shield; or 0 */
 export const shieldedUpTo = ({ waits }: Queue, n: number, step = 0): number =>
   waits?.records?.shieldedUpTo(n, step) ?? 0
 
