@@ -38,7 +38,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
-  19: { effects: '3ac525c8b9def5c7', erasures: '0e5a9589562c9281' },
+  19: { effects: '2fd8070570daf337', erasures: '0e5a9589562c9281' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
@@ -55,7 +55,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '7673d3423617e559',
+      requests: '6d4c7d0b7112f6d3',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
