@@ -68,16 +68,16 @@ class Workflow(BaseWorkflow[Payload, Result]):
         """Waits until the workflow is done. See `Client.result`. Raises Cancelled if it has ended that way."""
         return follow(self._result_by_id(id, deadline_ms))
 
-    def retry(self, ids: str | Iterable[str], *, from_: str | None = None) -> None:
+    def retry(self, ids: str | Iterable[str], *, from_: str | None = None, force: bool = False) -> None:
         """Lets workflows go on that are dead, or whose replay has left its path.
 
         A dead one repeats the operation that it has died of. If it has gone on from that failure, this raises CallError
         with the reason `final`, and nothing changes.
 
         With `from_`, one workflow forgets the outcome of the operation of that name, and all that may have followed
-        from it. What it forgets runs again, with the same ids.
+        from it. What it forgets runs again, with the same ids. Only `force` goes back behind a `job.shield`.
         """
-        follow(self._retry(ids, from_))
+        follow(self._retry(ids, from_, force))
 
     def cancel(self, id: str) -> None:
         """Asks a workflow to end. Its open operations are stopped and raise Cancelled, so it can clean up.

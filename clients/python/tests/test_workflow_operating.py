@@ -210,7 +210,7 @@ class Rules(handle.Scene):
         self.finish(flows)
         self.assertEqual(self.effects, ["book", "quote", "charge", "quote", "charge"])
 
-    def test_no_retry_goes_back_behind_a_shield(self) -> None:
+    def test_only_a_forced_retry_goes_back_behind_a_shield(self) -> None:
         async def handler(job: Context) -> None:
             async def refund() -> None:
                 await job.run("refund", self.effect("refund"))
@@ -225,10 +225,10 @@ class Rules(handle.Scene):
         self.until_parked(flows)
         with self.assertRaisesRegex(CallError, "job.shield may have undone earlier work"):
             flows.retry("a", from_="charge")
-        flows.retry("a", from_="refund")
+        flows.retry("a", from_="charge", force=True)
         flows.signal("a", "end")
         self.finish(flows)
-        self.assertEqual(self.effects, ["charge", "refund", "refund"])
+        self.assertEqual(self.effects, ["charge", "refund", "charge", "refund"])
 
     def test_a_scheduled_workflow_is_reachable_by_the_id_that_its_handler_sees(self) -> None:
         async def payroll(job: Context) -> Any:

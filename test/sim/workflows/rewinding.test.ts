@@ -140,6 +140,27 @@ workflowTest('no retry ships an order that a shield has refunded, but one may me
   assert.deepEqual(effects, ['charge', 'refund'])
 })
 
+workflowTest('a forced retry makes the files again that a shield has removed', async ({ flows }) => {
+  const [books, files] = [await flows('flows'), new Set<number>()]
+  let isBroken = true
+  books.work(QUIET, async (job) => {
+    const render = (page: number) => (page === 13 && isBroken ? decline() : void files.add(page))
+    try {
+      await job.run('download', () => {})
+      await job.all(...numbers(200).map((page) => () => job.run(`page ${page}`, () => render(page))))
+      return await job.run('merge', () => files.size)
+    } finally {
+      await job.shield(() => job.run('remove files', () => files.clear()))
+    }
+  })
+  const { id, result } = await books.add(null)
+  await assert.rejects(result(), /page 13/)
+  isBroken = false
+  await assert.rejects(books.retry(id, { from: 'page 13' }), /force a retry from the first operation/)
+  await books.retry(id, { from: 'download', force: true })
+  assert.equal(await result(), 200)
+})
+
 for (const goesOn of [false, true])
   workflowTest(
     `no retry repeats a ${goesOn ? 'closed' : 'dead'} child whose own child has undone its work`,

@@ -55,7 +55,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '6d4c7d0b7112f6d3',
+      requests: '559bc8bbc3c2dab1',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,

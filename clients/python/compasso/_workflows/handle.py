@@ -124,10 +124,10 @@ class BaseWorkflow(BaseQueue[Payload, Result]):
         reply = (yield from self._call(f"queue.{action}", {"queue": self.name, "ids": ids})) if ids else {}
         return {"leased": reply.get("leased", [])}
 
-    def _retry(self, ids: str | Iterable[str], from_: str | None) -> Plan[object]:
+    def _retry(self, ids: str | Iterable[str], from_: str | None, force: bool) -> Plan[object]:
         if from_ is None:
             return self._manage_ids("retry", ids)
-        return self._call("workflow:rewind", {"queue": self.name, "id": _checked(ids), "from": from_})
+        return self._call("workflow:rewind", {"queue": self.name, "id": _checked(ids), "from": from_, "force": force})
 
     def _cancel(self, id: str) -> Plan[Data]:
         return self._call("workflow:cancel", {"queue": self.name, "id": _checked(id)})

@@ -59,9 +59,9 @@ class Workflow(BaseWorkflow[Payload, Result]):
         """Waits until the workflow is done. See `Client.result`."""
         return await follow(self._result_by_id(id, deadline_ms))
 
-    async def retry(self, ids: str | Iterable[str], *, from_: str | None = None) -> None:
+    async def retry(self, ids: str | Iterable[str], *, from_: str | None = None, force: bool = False) -> None:
         """Lets workflows go on that are dead, or whose replay has left its path."""
-        await follow(self._retry(ids, from_))
+        await follow(self._retry(ids, from_, force))
 
     async def cancel(self, id: str) -> None:
         """Asks a workflow to end. Its open operations are stopped and raise Cancelled, so it can clean up.

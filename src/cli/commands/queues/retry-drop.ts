@@ -18,7 +18,16 @@ import { readTroubles } from './list.ts'
 import { retryFrom } from './rewind.ts'
 
 type Verb = 'retry' | 'drop'
-type Options = { dead?: true; group?: string; diverged?: true; from?: string; number?: true; yes?: true; json?: true }
+type Options = {
+  dead?: true
+  group?: string
+  diverged?: true
+  from?: string
+  force?: true
+  number?: true
+  yes?: true
+  json?: true
+}
 /** The jobs of one request. */
 type Request = Part | { ids: string[] }
 type Reply = { leased?: number[]; skipped?: number[] }
@@ -51,10 +60,9 @@ export function addRetryAndDrop(queue: Command): void {
       .option('--group <group>', 'the dead jobs of a group that "queue dead" lists; counts them, and asks')
       .option('--diverged', 'all workflows whose replay has left its recorded path')
     if (verb === 'retry')
-      command.option(
-        '--from <name>',
-        'for one workflow: forget this run, step, sleep or wait, and all that followed; asks',
-      )
+      command
+        .option('--from <name>', 'for one workflow: forget this run, step, sleep or wait, and all that followed; asks')
+        .option('--force', 'with --from: go back behind a shield, which may have undone earlier work')
     command
       .option(
         '-y, --yes',
@@ -76,6 +84,7 @@ export function addRetryAndDrop(queue: Command): void {
         if ([words[0], options.dead, options.group, options.diverged].filter((one) => one !== undefined).length !== 1)
           throw misuse('give either the numbers of jobs or --dead or --group; for workflows, their ids or --diverged')
         const { from } = options
+        if (from === undefined && options.force === true) throw misuse('--force needs --from')
         if (from === undefined) return withClient((client) => run(client, verb, name, [...new Set(words)], options))
         if (words.length !== 1) throw misuse('--from takes exactly one workflow')
         return withClient((client) => retryFrom(client, name, words[0]!, { ...options, from }))
@@ -193,8 +202,13 @@ async function sayRemedy(client: Client, queue: string, { n, id }: NamedJob): Pr
     const rewind = job.timeline?.cause
     const isFinal = (error: unknown): boolean => error instanceof CallError && error.reason === 'final'
     const hasUndone = await client.call('workflow:record', { queue, n: job.n, rewind }).then(() => false, isFinal)
-    if (job.error === DAMAGED || hasUndone)
-      return say(`${describeJob(named)} can only be dropped — ${commandFor('drop', queue, named)}`)
+    const drop = commandFor('drop', queue, named)
+    if (job.error === DAMAGED) return say(`${describeJob(named)} can only be dropped — ${drop}`)
+    if (hasUndone) {
+      say(`if the shield of ${describeJob(named)} has undone a charge or booking, start another workflow — ${drop}`)
+      const forced = commandFor('retry', queue, named, `${shellOption('--from', 'NAME')} --force`)
+      return say(`if it has only tidied up, name the first operation whose effect is gone — ${forced}`)
+    }
     const remedy = commandFor('retry', queue, named, shellOption('--from', rewind ?? 'NAME'))
     const purpose = `to repeat the failure of ${describeJob(named)} and all that followed`
     return say(`if it has undone no earlier work: ${purpose} — ${remedy}`)

@@ -8,12 +8,17 @@ import { confirm } from '../../terminal/question.ts'
 import { describeJob, type NamedJob, withNamedJobs } from './ids.ts'
 import { describeStep } from './timeline.ts'
 
-type Options = { from: string; number?: true; yes?: true; json?: true }
+type Options = { from: string; force?: true; number?: true; yes?: true; json?: true }
 
-async function readForgotten(client: Client, queue: string, job: NamedJob, rewind: string): Promise<RecordEntry[]> {
+async function readForgotten(
+  client: Client,
+  queue: string,
+  job: NamedJob,
+  { from: rewind, force }: Options,
+): Promise<RecordEntry[]> {
   const entries: RecordEntry[] = []
   for (let from: number | null = 0; from !== null;) {
-    const page: RecordPage = await client.call('workflow:record', { queue, ...job, rewind, from })
+    const page: RecordPage = await client.call('workflow:record', { queue, ...job, rewind, force, from })
     entries.push(...page.entries.map(({ result: _, large: __, ...entry }) => entry))
     from = page.next
   }
@@ -46,20 +51,20 @@ function show(job: NamedJob, entries: RecordEntry[]): void {
     say(
       `${done} of them ${done === 1 ? 'was' : 'were'} done — the effects are not undone, and may happen a second time`,
     )
-  say('all other operations stay done — if one of the above has undone any of them, drop the workflow instead')
+  say('all other operations stay done — if one of the above has undone any of them, do not go on')
 }
 
 export async function retryFrom(client: Client, queue: string, word: string, options: Options): Promise<void> {
-  const { from, number, yes, json } = options
+  const { from, force, number, yes, json } = options
   await withNamedJobs(client, { queue, words: [word], number }, async ([job]) => {
-    const entries = await readForgotten(client, queue, job!, from).catch((error: unknown) => {
+    const entries = await readForgotten(client, queue, job!, options).catch((error: unknown) => {
       // A key may have the right to retry a workflow, but not to read it.
       if (yes === true && error instanceof CallError && error.reason === 'no_right') return undefined
       throw error
     })
     if (entries !== undefined) show(job!, entries)
     if (yes !== true) await confirm(`Retry it from ${escapeControls(quote(from))}?`, 'nothing was changed')
-    await client.call('workflow:rewind', { queue, ...job, from })
+    await client.call('workflow:rewind', { queue, ...job, from, force })
     if (json !== true) return print(`${describeJob(job!)} will run again from ${escapeControls(quote(from))}`)
     printJson({ ...(job!.id === undefined ? { jobs: [job!.n] } : { jobs: [], ids: [job!.id] }), forgotten: entries })
   })

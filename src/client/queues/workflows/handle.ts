@@ -85,10 +85,10 @@ export function createWorkflow<Payload, Result>(
     },
     async retry(ids: string | readonly string[], options: RetryOptions = {}) {
       // A number is tolerated, because `ids.map(orders.retry)` passes an index.
-      if (typeof options !== 'number') checkOptions(options, ['from'])
-      const { from } = options
+      if (typeof options !== 'number') checkOptions(options, ['from', 'force'])
+      const { from, force } = options
       if (from === undefined) await callForIds('queue.retry', ids)
-      else await call('workflow:rewind', { id: checkedId(ids), from })
+      else await call('workflow:rewind', { id: checkedId(ids), from, force })
     },
     async cancel(id) {
       await call('workflow:cancel', { id: checkedId(id) })

@@ -169,6 +169,8 @@ export type SentSignal = {
 export type RetryOptions = {
   /** The name of a run, step, sleep or wait. The workflow forgets its outcome, and all that may have followed it. */
   from?: string | undefined
+  /** Lets `from` go back behind a `job.shield`, which may have undone earlier work. */
+  force?: boolean | undefined
 }
 
 export type ListOptions = {

@@ -28,6 +28,7 @@ import { headOf } from './reopening.ts'
 import { entriesOf, findOutcome, forgottenFrom } from './rewind.ts'
 import { viewRun } from './run.ts'
 import { mayStart } from './running.ts'
+import { forceField } from './shields.ts'
 
 /** The waits of one request share a position, so each position has this many values of the cursor. */
 const CURSORS_OF_POSITION = 128
@@ -111,6 +112,7 @@ export const readRecord = readService({
       from: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page'),
       large: largeField,
       rewind: omissible(waitNameField('lists only the entries that `workflow:rewind` with this `from` would forget')),
+      force: forceField,
     })
     .refine(namesOneJob, GIVE_N_OR_ID),
   needs: ({ queue, lease }) => (lease == null ? { read: [queue] } : { work: [queue] }),

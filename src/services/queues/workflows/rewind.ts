@@ -28,7 +28,7 @@ import { noteStepChange } from './going-on.ts'
 import { GIVE_N_OR_ID, idField, labelOf, type Named, namesOneJob, needsWorkflows, numberOf } from './kind.ts'
 import { headOf, whyKeptByParent } from './reopening.ts'
 import { recordsFor } from './rows.ts'
-import { SHIELDED, shieldedUpTo } from './shields.ts'
+import { forceField, SHIELDED, shieldedUpTo } from './shields.ts'
 
 type Entries = { runs: Run[]; waits: Wait[]; steps: Omit<Step, 'workflow'>[] }
 
@@ -52,7 +52,7 @@ const fromDescription =
 export function findOutcome(
   queue: Queue,
   n: number,
-  request: Named & { queue: string },
+  request: Named & { queue: string; force?: boolean | null | undefined },
   from: string,
 ): number | Refused {
   const { runs, waits, steps } = entriesOf(queue, n)
@@ -65,7 +65,7 @@ export function findOutcome(
   ]
   const found = named.length > 0 ? named : steps.filter((step) => String(step.n) === from)
   const end = found.reduce((last, one) => Math.max(last, one.end), 0)
-  if (end > 0 && !passesShield(queue, n, end)) return end
+  if (end > 0 && (request.force || !passesShield(queue, n, end))) return end
   if (end > 0) {
     const problem = `${labelOf(request)} cannot go back to ${quote(from)}, because ${SHIELDED}`
     return { refusal: refuse('bad_request', problem, 'final') }
@@ -99,7 +99,13 @@ const passesShield = (queue: Queue, n: number, from: number): boolean =>
   forgottenFrom(queue, n, from).steps.some((step) => shieldedUpTo(queue, n, step.n) > 0)
 
 const schema = z
-  .object({ queue: queueField, n: omissible(jobField), id: idField, from: waitNameField(fromDescription) })
+  .object({
+    queue: queueField,
+    n: omissible(jobField),
+    id: idField,
+    from: waitNameField(fromDescription),
+    force: forceField,
+  })
   .refine(namesOneJob, GIVE_N_OR_ID)
 
 const describe = (code: ErrorCode, request: z.output<typeof schema>): string =>
@@ -109,8 +115,8 @@ const describe = (code: ErrorCode, request: z.output<typeof schema>): string =>
  * @contract workflow:rewind
  * The workflow is due at once, with all its attempts. It forgets the named outcome, all later failures, and the
  * operations that it may have begun after that outcome; [`workflow:record`](#workflowrecord) lists them with `rewind`.
- * Forgotten steps that are still open are dropped, and the signals of forgotten waits stay spent. It is refused
- * as `final` if it would go back behind a shield, also that of a child.
+ * Forgotten steps that are still open are dropped, and the signals of forgotten waits stay spent. Without `force`,
+ * it is refused as `final` if it would go back behind a shield, also that of a child.
  */
 export const rewind = orderedService({
   name: 'workflow:rewind',
@@ -134,7 +140,18 @@ export const rewind = orderedService({
     if (typeof from !== 'number') return from
     const ends = leasesToReport(queue, [job], now)
     const { round } = headOf(queue, n)
-    return { body: { op: 'rewind', queue: queue.name, now, jobs: [n], round, from, ...(ends.length > 0 && { ends }) } }
+    return {
+      body: {
+        op: 'rewind',
+        queue: queue.name,
+        now,
+        jobs: [n],
+        round,
+        from,
+        force: request.force || undefined,
+        ...(ends.length > 0 && { ends }),
+      },
+    }
   },
   reasons: { bad_request: 'final', not_found: 'not_open' },
   describe,
@@ -148,7 +165,7 @@ export function applyRewind(event: QueueEvent, queue: Queue, allQueues: Queues, 
   if (!queue.jobs.has(n)) return 'not_found'
   if (headOf(queue, n).round !== data.round || whyKeptByParent(allQueues, queue, n, false) !== null)
     return 'bad_request'
-  if (passesShield(queue, n, data.from)) return 'bad_request'
+  if (body.force !== true && passesShield(queue, n, data.from)) return 'bad_request'
   endLeases(queue, body.ends, now, level)
   restartJob(allQueues, queue, queue.jobs.get(n)!, event)
   const records = recordsFor(queue, n)

@@ -3,11 +3,16 @@
  * record notes each shield (invariant Q125 in README.md). So do the records of the workflow's ancestors, because a step
  * that is added again has the same idempotency keys, and its own record may be gone by then.
  */
+import { flag } from '../fields.ts'
 import { withAncestors } from '../steps/links.ts'
 import type { Queue, Queues } from '../types.ts'
 import { recordsFor } from './rows.ts'
 
-export const SHIELDED = 'job.shield may have undone earlier work; drop the workflow, and start one with another id'
+export const SHIELDED =
+  'job.shield may have undone earlier work; drop the workflow and start one with another id, or if the shield has only ' +
+  'tidied up, force a retry from the first operation whose effect is gone'
+
+export const forceField = flag('whether the retry may go back behind a shield')
 
 /** @returns the highest end that the workflow's handler, or that step's, had got when it entered a shield; or 0 */
 export const shieldedUpTo = ({ waits }: Queue, n: number, step = 0): number =>
