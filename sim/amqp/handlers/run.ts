@@ -3,6 +3,9 @@
  * fail, and users signal and cancel. In the end, the reference must allow their effects and outcomes.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { NEVER } from '../../../src/protocol/frozen.ts'
+import { isParked } from '../../../src/services/queues/waits/ending.ts'
+import { cancelledAt } from '../../../src/services/queues/workflows/cancel.ts'
 import { Cluster } from '../cluster/cluster.ts'
 import { injectFaults } from '../faults.ts'
 import { Ledger } from '../ledger/ledger.ts'
@@ -80,12 +83,19 @@ async function signal(scene: Scene, client: Client, { id, program }: Root, all =
   }
 }
 
-function cancel(client: Client, root: Root): Promise<void> {
+async function cancel({ stage }: Scene, client: Client, root: Root): Promise<void> {
   root.isCancelled = true
-  return client
+  await client
     .workflow(ROOTS)
     .cancel(root.id)
     .catch(unless('not_found', 'unavailable', 'timeout'))
+  // A later signal would wake the workflow too, and so hide a cancellation that has not.
+  for (const { state } of stage.cluster.servers) {
+    const queue = state.queues.byName.get(ROOTS)
+    for (const { n, lastLine } of queue?.jobs.values() ?? [])
+      if (lastLine < cancelledAt(queue!, n) && isParked(queue!, n, NEVER - 1))
+        fail('stuck', `job ${n} of ${ROOTS} stays parked after its cancellation`)
+  }
 }
 
 async function play(scene: Scene, busyMs: number): Promise<void> {
@@ -107,7 +117,9 @@ async function play(scene: Scene, busyMs: number): Promise<void> {
   const use = async (root: Root): Promise<void> => {
     const cancelsAt = performance.now() + random.between(0, 2.5 * busyMs)
     for (; stage.isBusy; await sleep(random.between(1, 600)))
-      await (performance.now() > cancelsAt && random.chance(0.5) ? cancel(client, root) : signal(scene, client, root))
+      await (performance.now() > cancelsAt && random.chance(0.5)
+        ? cancel(scene, client, root)
+        : signal(scene, client, root))
   }
   const busy = Promise.all([injectFaults(stage), ...roots.map(use)])
   await sleep(busyMs)
@@ -150,7 +162,7 @@ async function settle(scene: Scene, client: Client, roots: Root[]): Promise<void
       const outcome = await outcomeIn(client, root)
       const hangs = performance.now() > hangsAt && mayHang(root.program) && root.deadlineMs === undefined
       if (outcome !== null) outcomes.set(root, outcome)
-      else await (hangs ? cancel(client, root) : signal(scene, client, root, true))
+      else await (hangs ? cancel(scene, client, root) : signal(scene, client, root, true))
     }
     await dropSpoiltChildren(scene, client)
     await sleep(700)
