@@ -33,7 +33,7 @@ export const LEVELS = {
   /** New queues have a built-in retention policy, and the history that nobody has chosen shares one bound. */
   defaultHistory: 19,
   /** Under load, a limit by size removes only whole segments. */
-  wholeSegments: 19,
+  streams: 19,
   /** A request id is refused with other content than its first request had. */
   fingerprints: 19,
   /** A job keeps its `dedupe` name for as long as its queue keeps the job. */

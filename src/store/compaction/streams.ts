@@ -30,7 +30,7 @@ export function findStreams({ catalog, logs }: JudgedFiles, options: StreamOptio
   const { level, previous, eager, erasures, piece = Number.POSITIVE_INFINITY } = options
   const head = logs.get(catalog.publications)?.parts.at(-1)?.part
   const gained = (head?.bytes ?? 0) - archivedOf(previous, catalog.publications).head.bytes
-  const isLoad = level >= LEVELS.wholeSegments && !eager && erasures.length === 0 && gained >= LOAD_SHARE * piece
+  const isLoad = level >= LEVELS.streams && !eager && erasures.length === 0 && gained >= LOAD_SHARE * piece
   const owners = isLoad ? head!.owners.filter(({ last = 0 }) => last > (previous?.position ?? 0)) : []
   return { channels: new Set(owners.map(({ name }) => name)), oversized: new Set() }
 }

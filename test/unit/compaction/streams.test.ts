@@ -72,7 +72,7 @@ test('a mostly expired segment is copied when the stream has ended, or the disk 
 })
 
 test('K38: under load no segment is read, and a channel keeps between its size and twice that', () => {
-  const history = limited(LEVELS.wholeSegments, LIMIT)
+  const history = limited(LEVELS.streams, LIMIT)
   const random = createRandom(1)
   const kept = (): number => bytesByOwner([...segmentsOf(history), history.base!.files.publications!.head]).get('a')!
   publish(history, 100)
@@ -89,7 +89,7 @@ test('K38: under load no segment is read, and a channel keeps between its size a
 })
 
 test('K38: a stream that a stored manifest leaves above its size may still grow by a quarter', () => {
-  const history = limited(LEVELS.wholeSegments, LIMIT)
+  const history = limited(LEVELS.streams, LIMIT)
   const fixture = join(ROOT, 'test/vectors/oversized-level-19.bin')
   for (const lines of [80, 60]) {
     publish(history, lines)
@@ -107,7 +107,7 @@ test('K38: a stream that a stored manifest leaves above its size may still grow 
 })
 
 test('K38: a stream is not read for the sake of a few lines about jobs', () => {
-  const history = new History(LEVELS.wholeSegments)
+  const history = new History(LEVELS.streams)
   history.add('channels', { channel: 'a' })
   history.event('keep', { channel: 'a', bytes: LIMIT })
   let deletedAt = 0

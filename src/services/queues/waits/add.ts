@@ -20,7 +20,7 @@ import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { type AddedWaits, WAIT_KINDS, type WaitKind } from '../../../protocol/steps.ts'
 import { orderedService } from '../../define.ts'
-import { untilLevel } from '../../levels.ts'
+import { refuseNewField } from '../../levels.ts'
 import { optional } from '../../schema.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import {
@@ -143,7 +143,7 @@ export const addWaits = orderedService({
     if (withdraw !== undefined && !queue.isWorkflow) return needsWorkflows(queue, 'withdraw')
     if (request.waits.some(({ kind }) => kind === 'cancel')) {
       const refused = queue.isWorkflow
-        ? untilLevel(state, LEVELS.cancellations, 'cancel')
+        ? refuseNewField(state, [{ name: 'cancel', since: LEVELS.cancellations }])
         : needsWorkflows(queue, 'cancel')
       if (refused !== null) return refused
     }

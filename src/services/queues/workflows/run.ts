@@ -13,7 +13,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import type { StoredRun } from '../../../protocol/records.ts'
 import type { Occasion, Prepared } from '../../../protocol/service.ts'
 import { orderedService } from '../../define.ts'
-import { untilLevel } from '../../levels.ts'
+import { refuseNewField } from '../../levels.ts'
 import { omissible, optional, optionalText, payloadField } from '../../schema.ts'
 import { backoffOf, doubledPause, maxAttempts } from '../attempts.ts'
 import { detailsField, errorField, findQueue, flag, noQueue, waitNameField } from '../fields.ts'
@@ -58,6 +58,8 @@ const schema = z
   })
 
 type Request = z.output<typeof schema>
+
+const NEW_FIELDS = (['seen', 'attempts'] as const).map((name) => ({ name, since: LEVELS.cancellations }))
 
 const runIn = (queue: Queue | undefined, { n, name, index }: Request): Run | undefined =>
   name == null ? undefined : queue?.waits?.records?.runOf(n, hashOf(name), index ?? 0)
@@ -104,7 +106,8 @@ function prepare(request: Request, state: QueueState, { now }: Occasion): Prepar
   if ('refusal' in queue) return queue
   const head = { op: 'run', queue: queue.name, now, lease, jobs: [n], after: request.after ?? undefined }
   if (name == null) return { body: head }
-  const tooEarly = (request.attempts ?? request.seen) == null ? null : untilLevel(state, LEVELS.cancellations, 'seen')
+  const given = NEW_FIELDS.filter(({ name }) => request[name] != null)
+  const tooEarly = refuseNewField(state, given)
   if (tooEarly !== null) return tooEarly
   const index = request.index ?? 0
   // Without `name`, the event changes nothing.
