@@ -1,10 +1,26 @@
 /**
  * Finds out which code a promise's rejection reaches. When `client.close()` rejects a handler's wait for a job's
- * result, other handlers may be affected too, because they can share that promise, for example through a cache. This
- * class performs the rejection in an event-loop callback of its own, and uses V8's promise hooks to report everything
- * that runs as a consequence.
+ * result, other handlers may be affected too, because they can share that promise, for example through a cache.
+ * `Rejections` performs the rejection in an event-loop callback of its own, and uses V8's promise hooks to report
+ * everything that runs as a consequence.
  */
-import { createHook } from './create-hook.ts'
+import v8 from 'node:v8'
+
+const ignore = (): void => {}
+
+/**
+ * Installs V8 promise hooks, which are callbacks that run whenever a promise is created, continued or settled. The
+ * library uses them to observe what a handler does with its promises. Runtimes other than Node, such as Bun, lack these
+ * hooks or never call them, so this wrapper does nothing there instead of failing.
+ * @returns the function that removes the hooks
+ */
+export function createHook(callbacks: v8.HookCallbacks): () => void {
+  try {
+    return (v8.promiseHooks.createHook(callbacks) as (() => void) | undefined) ?? ignore
+  } catch {
+    return ignore
+  }
+}
 
 export class Rejections {
   readonly #onReached: () => void

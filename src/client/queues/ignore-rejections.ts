@@ -2,7 +2,7 @@
  * Keeps the rejections that the library causes in a handler from ending the process. The handler may have begun an
  * operation in an async function that it awaits only later, and Node ends a process for such an unhandled rejection.
  */
-import { createHook } from '../closing/create-hook.ts'
+import { createHook } from '../closing/rejections.ts'
 import { currentRun, type HandlerRun, outsideRuns } from '../closing/run.ts'
 
 /** For each run, how many calls of `ignoreRejections` are in force. */
