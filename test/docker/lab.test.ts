@@ -8,7 +8,7 @@ import { labUrl, postLab, useLab } from '../support/clients/lab.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
-const { name, env, docker, compose } = await createProject('lab', { BOTS: '0' })
+const { name, env, docker, compose, fetchFrom } = await createProject('lab', { BOTS: '0' })
 const cluster = { config: { httpPort: Number(env.HTTP_HOST_PORT) } }
 
 const server = (number: number): string => `${name}-server-${number}`
@@ -56,6 +56,18 @@ test('all eleven lessons come to the right result', async () => {
     assert.match(lesson.outcome!, new RegExp(outcome), JSON.stringify(lesson))
   }
   assert.notEqual(await docker('inspect', '--format', '{{.RestartCount}}', ...[1, 2, 3].map(server)), '0\n0\n0\n')
+})
+
+test('another container reaches the console, but not its Lab', async () => {
+  assert.equal((await fetchFrom('proxy', 'http://console:8080/queues')).status, 200)
+  const { status, text } = await fetchFrom('proxy', 'http://console:8080/lab/faults', {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ kind: 'kill', servers: [1] }),
+  })
+  assert.equal(status, 404)
+  assert.match(text, /there is no Lab .* for other machines/)
+  assert.deepEqual((await useLab(cluster)).faults, [])
 })
 
 test('full disks and slow networks hold up writes, and a kill and a pause end without the console', async (t) => {

@@ -6,7 +6,7 @@ import { connect } from '../../src/client/client.ts'
 import { createProject } from './project.ts'
 
 const USER = { RABBITMQ_DEFAULT_USER: 'app', RABBITMQ_DEFAULT_PASS: 'secret' }
-const { env, compose } = await createProject('passwords', { BOTS: '1', REPLICAS: '1', ...USER })
+const { env, compose, fetchFrom } = await createProject('passwords', { BOTS: '1', REPLICAS: '1', ...USER })
 
 test("with a defined user, the host needs a login, and the data is closed to the broker's user", async (t) => {
   await compose('build', 'ref')
@@ -21,4 +21,32 @@ test("with a defined user, the host needs a login, and the data is closed to the
   await app.call('history', { channel: 'bills' })
   assert.match(await compose('exec', '-T', 'ref', 'compasso', 'queues'), /bills/)
   await assert.rejects(compose('exec', '-T', '--user', '1000', 'broker', 'ls', '/root/host'), /Permission denied/)
+})
+
+test('the console takes the same login from the host and from another container, until the logout', async () => {
+  await compose('up', '--detach', '--wait', 'console')
+  const fromHost = async (url: string, options?: RequestInit) => {
+    const response = await fetch(url, options)
+    return { status: response.status, text: await response.text() }
+  }
+  const fromBot = (url: string, options?: RequestInit) => fetchFrom('client_auto', url, options)
+  for (const [ask, origin] of [
+    [fromHost, `http://127.0.0.1:${env.HTTP_HOST_PORT}`],
+    [fromBot, 'http://console:8080'],
+  ] as const) {
+    const post = (path: string, body: object) =>
+      ask(origin + path, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+      })
+    assert.equal((await ask(`${origin}/queues`)).status, 401, origin)
+    assert.equal((await post('/lab/faults', { kind: 'kill', servers: [1] })).status, 401, origin)
+    assert.equal((await post('/session', { user: 'app', password: 'another' })).status, 401, origin)
+    const { token } = JSON.parse((await post('/session', { user: 'app', password: 'secret' })).text)
+    const headers = { authorization: `Bearer ${token}` }
+    assert.match((await ask(`${origin}/queues`, { headers })).text, /bills/, origin)
+    assert.equal((await ask(`${origin}/session`, { method: 'DELETE', headers })).status, 200, origin)
+    assert.equal((await ask(`${origin}/queues`, { headers })).status, 401, origin)
+  }
 })

@@ -39,6 +39,8 @@ export type Project = {
   /** The containers of a service, stopped ones too, in the order of their names. */
   containers(service: string): Promise<Container[]>
   waitHealthy(service: string): Promise<void>
+  /** Sends an HTTP request from the container of a service. */
+  fetchFrom(service: string, url: string, options?: RequestInit): Promise<{ status: number; text: string }>
 }
 
 /** Starts nothing. Call it at the top of a test file: all that the project made is removed after the last test. */
@@ -73,11 +75,17 @@ export async function createProject(label: string, variables: NodeJS.ProcessEnv 
     await waitFor(healthy, `every ${service} to be healthy`, 2 * MINUTE_MS, 500)
   }
 
+  const fetchFrom: Project['fetchFrom'] = async (service, url, options = {}) => {
+    const script = `const response = await fetch(...${JSON.stringify([url, options])})
+      console.log(JSON.stringify({ status: response.status, text: await response.text() }))`
+    return JSON.parse(await compose('exec', '-T', service, 'node', '--input-type=module', '--eval', script))
+  }
+
   after(async () => {
     const profiles = ['--profile', 'redundant', '--profile', 'amqp']
     await compose(...profiles, 'down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
     await docker('image', 'rm', '--force', name).catch(() => {})
     rmSync(folder, { recursive: true, force: true })
   })
-  return { name, dataDir, env, docker, compose, containers, waitHealthy }
+  return { name, dataDir, env, docker, compose, containers, waitHealthy, fetchFrom }
 }
