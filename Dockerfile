@@ -14,7 +14,7 @@ RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
 COPY src src
 COPY scripts/bundle.mjs scripts/page.mjs scripts/
-RUN for project in . src/console/page; do npx tsc -p $project --sourceMap false --incremental false || exit; done \
+RUN for project in . src/console/page; do npx tsc -p $project --incremental false || exit; done \
   && node scripts/bundle.mjs && node scripts/page.mjs
 
 FROM $BASE_IMAGE

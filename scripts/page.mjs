@@ -18,7 +18,12 @@ for (const old of globSync([OWN_FILES, 'lib'], { cwd: target })) rmSync(join(tar
 for (const path of globSync(OWN_FILES, { cwd: source })) cpSync(join(source, path), join(target, path))
 
 const copy = (name, path) => cpSync(fileURLToPath(import.meta.resolve(name)), join(target, 'lib', path))
-for (const name of LIBRARIES) copy(name, `${name}.js`)
+for (const name of LIBRARIES) {
+  copy(name, `${name}.js`)
+  // Their source maps stay behind.
+  const path = join(target, 'lib', `${name}.js`)
+  writeFileSync(path, readFileSync(path, 'utf8').replace(/^\/\/# sourceMappingURL=.*/m, ''))
+}
 for (const style of ['normal', 'italic'])
   copy(`${FONTS}/files/source-serif-4-latin-wght-${style}.woff2`, `serif-${style}.woff2`)
 

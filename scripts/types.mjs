@@ -10,8 +10,6 @@ export const TESTING = 'src/run/testing/testing'
 /** A module in `from '…'`, `import '…'` or `import('…')`. */
 const IMPORT = /(\bfrom\s*|\bimport\s*\(?\s*)(['"])([\w@./-]+)\2/g
 const ENDING = /\.[jt]s$/
-/** A package without the sources has no use for maps. */
-const SOURCE_MAP = /^\/\/# sourceMappingURL=.*/m
 
 /**
  * @param {string} folder the folder of the package
@@ -44,7 +42,6 @@ function declare(folder, entries) {
     singleThreaded: true,
     incremental: false,
     stripInternal: true,
-    sourceMap: false,
     rootDir: root,
     outDir: folder,
   }
@@ -81,7 +78,7 @@ export function copyLibrary(source, target, ending, entries = [LIBRARY]) {
       },
     )
     mkdirSync(join(target, dirname(module)), { recursive: true })
-    writeFileSync(join(target, module + ending), text.replace(SOURCE_MAP, ''))
+    writeFileSync(join(target, module + ending), text)
   }
   return foreign
 }

@@ -10,6 +10,7 @@ import { once } from 'node:events'
 import {
   cpSync,
   existsSync,
+  globSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -143,6 +144,15 @@ test('the package contains only the files that it needs', () => {
     declarations.filter((path) => !/^dist\/src\/(client|protocol|services)\//.test(path)),
     ['dist/src/run/testing/job.d.ts', 'dist/src/run/testing/testing.d.ts'],
   )
+})
+
+test('no script of a package refers to a source map, which bundlers would look for', () => {
+  for (const name of ['compasso-cluster', 'compasso-client']) {
+    const cwd = join(project, 'node_modules', name)
+    const refersToMap = (path: string): boolean =>
+      /^\/\/# sourceMappingURL=/m.test(readFileSync(join(cwd, path), 'utf8'))
+    assert.deepEqual(globSync('dist/**/*.{js,cjs}', { cwd }).filter(refersToMap).slice(0, 5), [])
+  }
 })
 
 test('the client has at most 10 packages and 15 MB, in the versions of package.json', () => {
