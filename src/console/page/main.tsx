@@ -97,6 +97,20 @@ function Settings() {
   )
 }
 
+/** The first click may bring another button under the pointer, such as the one that confirms a loss. */
+function keepDoubleClicksOnOneButton(): void {
+  let first: { button: Element | null; label: string | undefined } | undefined
+  const check = (event: MouseEvent): void => {
+    const button = (event.target as Element).closest('button, a')
+    if (event.detail <= 1) first = { button, label: button?.textContent }
+    else if (button !== null && (button !== first?.button || button.textContent !== first.label)) {
+      event.preventDefault()
+      event.stopPropagation()
+    }
+  }
+  addEventListener('click', check, { capture: true })
+}
+
 effect(() => {
   document.documentElement.lang = locale()
   document.documentElement.dataset.theme = theme.value
@@ -106,5 +120,6 @@ startLive()
 void watchSession()
 acceptDroppedFiles()
 escapeAllTexts()
+keepDoubleClicksOnOneButton()
 render(<Console />, document.body)
 document.getElementById('loading')?.remove()

@@ -1,7 +1,7 @@
 /** The console's forms and lists mean what they show, in a real browser against one node. */
 import assert from 'node:assert/strict'
 import { after, before, describe, type TestContext, test } from 'node:test'
-import type { Browser, Page } from 'playwright-core'
+import type { Browser, Locator, Page } from 'playwright-core'
 import { connect, type FullClient } from '../../../src/client/client.ts'
 import { assertAccessible, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
@@ -20,6 +20,15 @@ const loses = (page: Page, selector: string, hasText: string) =>
 async function submit(page: Page, fields: Record<string, string>): Promise<void> {
   for (const [name, value] of Object.entries(fields)) await page.fill(`dialog[open] [name=${name}]`, value)
   await page.click('dialog[open] .primary')
+}
+
+/** A double click that is slow enough for the page to change in its middle. */
+async function clickTwice(button: Locator, change: () => Promise<unknown>): Promise<void> {
+  const { mouse } = button.page()
+  await button.click()
+  await change()
+  await mouse.down({ clickCount: 2 })
+  await mouse.up({ clickCount: 2 })
 }
 
 describe('forms and lists', { skip: hasNoBrowser() }, () => {
@@ -135,6 +144,20 @@ describe('forms and lists', { skip: hasNoBrowser() }, () => {
     await shows(page, 'dialog', 'This loses 1 message')
     await answer(page, 'Delete')
     await loses(page, '.amqp-queues tr', 'brief')
+  })
+
+  test('the second half of a double click presses nothing that the first has brought up', async (t) => {
+    await addDead('clicked', 2)
+    const page = await show(t, 'queues/clicked?state=dead')
+    const button = (name: string) => page.getByRole('button', { name, exact: true })
+    // Which buttons lie over each other depends on the window and on how far it is scrolled.
+    await clickTwice(button('Drop 2 jobs'), () => page.locator('dialog[open] .bad').hover())
+    assert.equal(await page.locator('dialog[open]').count(), 1)
+    await clickTwice(button('Cancel'), () => button('Retry these jobs').hover())
+    await clickTwice(button('Pause'), () => button('Resume').hover())
+    assert.deepEqual(await page.locator('main output:not(:empty)').allInnerTexts(), ['Paused.'])
+    const { dead, paused } = (await client.call('queues', { queue: 'clicked' })).queues[0]!
+    assert.deepEqual({ dead, paused }, { dead: 2, paused: true })
   })
 
   test('a queue stays if it gets its first message while the question calls it empty', async (t) => {
