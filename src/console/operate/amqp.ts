@@ -16,7 +16,7 @@ const CALL = z.strictObject({ method: z.string(), path: z.string().max(4000), bo
 const PAGE_CALLS = [
   /^GET (vhosts|(exchanges|queues|bindings)(\/[^/?]+)?)(\?.*)?$/,
   /^(GET|PUT|DELETE) (exchanges|queues)(\/[^/?]+){2}(\?if-empty=true)?$/,
-  /^(GET|POST|DELETE) bindings\/[^/?]+\/e\/[^/?]+\/[eq](\/[^/?]+){1,2}$/,
+  /^(POST|DELETE) bindings\/[^/?]+\/e\/[^/?]+\/[eq](\/[^/?]+){1,2}$/,
 ]
 /** A listener's health port takes few connections, and must have some left for its health check. */
 const MOST_AT_ONCE = 16

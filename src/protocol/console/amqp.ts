@@ -73,6 +73,8 @@ export type AmqpBinding = {
   destination: string
   native: string | null
   arguments: string
+  /** Its name in the management API. Two bindings whose arguments have the same JSON differ in this. */
+  properties_key: string
   stopped: boolean
 }
 

@@ -146,6 +146,26 @@ describe('forms and lists', { skip: hasNoBrowser() }, () => {
     await loses(page, '.amqp-queues tr', 'brief')
   })
 
+  test('bindings whose arguments differ only beyond JSON are shown with all digits, and unbound singly', async (t) => {
+    const { channel, collect } = await open(t, node.amqp)
+    await channel.assertQueue('twins')
+    const ids = [1n, 2n].map((last) => ({ '!': 'long', value: 2n ** 60n + last }))
+    const values = [...ids, 'aGk=', Buffer.from('hi')]
+    for (const nº of values) await channel.bindQueue('twins', 'amq.headers', '', { nº })
+    const page = await show(t, 'amqp/bindings?filter=twins')
+    const rows = page.locator('.amqp-bindings tbody tr')
+    for (const index of [3, 1]) {
+      await rows.nth(index).getByRole('button').click()
+      await answer(page, 'Unbind')
+      await shows(page, '.amqp-bindings h2', `Bindings ${index === 3 ? 3 : 2}`)
+    }
+    for (const [index, nº] of [...values.entries()].reverse())
+      channel.publish('amq.headers', '', Buffer.from(`${index}`), { headers: { nº } })
+    assert.deepEqual(textsOf(await (await collect('twins'))(2)), ['2', '0'])
+    await shows(page, '.amqp-bindings tr', '{"nº":1152921504606846977}')
+    await channel.deleteQueue('twins')
+  })
+
   test('the second half of a double click presses nothing that the first has brought up', async (t) => {
     await addDead('clicked', 2)
     const page = await show(t, 'queues/clicked?state=dead')

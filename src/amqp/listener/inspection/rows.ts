@@ -17,6 +17,8 @@ import { MemoryStore } from '../queues/memory-store.ts'
 import type { Queue } from '../queues/queue.ts'
 import { isHidden } from '../queues/role.ts'
 import { isJob } from '../queues/store.ts'
+import { propertiesKeyOf } from '../routing/exchange.ts'
+import { shownArguments } from '../routing/headers.ts'
 import type { Vhost } from '../vhost.ts'
 
 export type Clients = Pick<Listener, 'connections' | 'origins'>
@@ -118,7 +120,13 @@ export function* bindingRows(vhosts: readonly Vhost[]): Iterable<AmqpBinding> {
           to,
           destination,
           native,
-          arguments: binding.arguments,
+          // A report goes through all rows, and needs these of only a few.
+          get arguments() {
+            return shownArguments(binding)
+          },
+          get properties_key() {
+            return propertiesKeyOf(binding)
+          },
           stopped: exchange.isStopped(binding),
         }
       }

@@ -1,15 +1,13 @@
 /** The lists of consumers, exchanges and bindings, with RabbitMQ's names for their fields. */
 
-import { createHash } from 'node:crypto'
 import { unescape as unescapeQuery } from 'node:querystring'
 import type { AmqpClient, AmqpConsumer } from '../../../protocol/console/amqp.ts'
 import type { BindingEnds } from '../../../protocol/forwarding.ts'
 import { paced } from '../inspection/pace.ts'
 import { consumerRows } from '../inspection/rows.ts'
 import type { Queue } from '../queues/queue.ts'
-import type { Binding, ExchangeSettings } from '../routing/exchange.ts'
+import { type Binding, type ExchangeSettings, hashOf, propertiesKeyOf } from '../routing/exchange.ts'
 import { BUILT_IN } from '../routing/exchanges.ts'
-import type { BindingArguments } from '../routing/headers.ts'
 import { comparableExchange } from '../routing/settings.ts'
 import { forEachInSlices } from '../slices.ts'
 import type { Vhost } from '../vhost.ts'
@@ -64,24 +62,6 @@ export const DEFINED_BINDING: Fields<BindingRow> = {
 }
 
 const BINDING: Fields<BindingRow> = { ...DEFINED_BINDING, properties_key: (row) => propertiesKeyOf(row) }
-
-/** Only RabbitMQ can compute its own hash of arguments, so clients take it from a list. */
-const hashOf = ({ arguments: text, exact }: BindingArguments): string =>
-  text === '{}'
-    ? ''
-    : createHash('sha256')
-        .update(typeof exact === 'string' ? exact : text)
-        .digest('base64url')
-        .slice(0, 12)
-
-/** RabbitMQ's name for one of the bindings between two ends: the escaped key, and after `~` a hash of any arguments. */
-export function propertiesKeyOf(binding: BindingArguments & { key: string }): string {
-  const escaped = encodeURIComponent(binding.key)
-    .replace(/[!'()*~]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`)
-    .replaceAll('%20', '+')
-  const hash = hashOf(binding)
-  return escaped !== '' && hash === '' ? escaped : `${escaped}~${hash}`
-}
 
 export const list = <Row>(
   { query, hold }: Request,

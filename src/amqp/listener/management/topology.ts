@@ -1,11 +1,12 @@
 /** The routes that declare, bind, purge and delete, with the methods of AMQP. */
 import { z } from 'zod'
 import * as methods from '../channels/declaring.ts'
+import { propertiesKeyOf } from '../routing/exchange.ts'
 import { readBindingArguments } from '../routing/headers.ts'
 import { fieldOf } from '../wire/from-json.ts'
 import { checkName, flag, readBody, shortText, table } from './bodies.ts'
 import { notFound } from './errors.ts'
-import { type Ends, exchangeNamed, findBinding, propertiesKeyOf } from './objects.ts'
+import { type Ends, exchangeNamed, findBinding } from './objects.ts'
 import { type Answer, afterPut, NO_CONTENT, type Request } from './request.ts'
 import { openChannel } from './request-channel.ts'
 

@@ -1,5 +1,6 @@
 /** An exchange, with the bindings of which it is the source. */
 
+import { createHash } from 'node:crypto'
 import type { BindingEnds, Owned } from '../../../protocol/forwarding.ts'
 import { headersOf, type Message } from '../message.ts'
 import type { Arguments } from '../wire/methods.ts'
@@ -28,6 +29,24 @@ export type Binding = BindingEnds & { key: string } & BindingArguments & Owned
 
 export const idOf = ({ source, to, destination, key, arguments: text, exact }: Binding): string =>
   JSON.stringify([source, to, destination, key, text, ...(typeof exact === 'string' ? [exact] : [])])
+
+/** Only RabbitMQ can compute its own hash of arguments, so clients take it from a list. */
+export const hashOf = ({ arguments: text, exact }: BindingArguments): string =>
+  text === '{}'
+    ? ''
+    : createHash('sha256')
+        .update(typeof exact === 'string' ? exact : text)
+        .digest('base64url')
+        .slice(0, 12)
+
+/** RabbitMQ's name for one of the bindings between two ends: the escaped key, and after `~` a hash of any arguments. */
+export function propertiesKeyOf(binding: BindingArguments & { key: string }): string {
+  const escaped = encodeURIComponent(binding.key)
+    .replace(/[!'()*~]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`)
+    .replaceAll('%20', '+')
+  const hash = hashOf(binding)
+  return escaped !== '' && hash === '' ? escaped : `${escaped}~${hash}`
+}
 
 /** What the bindings look at. Each part is made once, and only if one needs it. */
 export class Address {

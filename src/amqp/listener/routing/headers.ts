@@ -92,6 +92,17 @@ export function readBindingArguments(given: Arguments, table: Buffer): BindingAr
   return { arguments: text, exact: pairs === JSON.stringify(pairsOf(JSON.parse(text))) || pairs }
 }
 
+/** The JSON for people, in which a long integer has all its digits, unless it is inside a list or a table. */
+export function shownArguments({ arguments: text, exact }: BindingArguments): string {
+  if (typeof exact !== 'string') return text
+  const values = new Map<string, string>(JSON.parse(exact))
+  const members = Object.entries(JSON.parse(text)).map(([name, value]) => {
+    const digits = /^n(-?\d+)$/.exec(values.get(Buffer.from(name).toString('latin1')) ?? '')?.[1]
+    return `${JSON.stringify(name)}:${digits ?? JSON.stringify(value)}`
+  })
+  return `{${members.join()}}`
+}
+
 /** A token has no dot, so it can be a segment of a path. */
 function tokenOf(name: string, value: string): string {
   const text = JSON.stringify([name, value])

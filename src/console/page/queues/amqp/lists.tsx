@@ -102,7 +102,7 @@ const LAYOUTS: { [Name in AmqpListName]: (buttonOf: ButtonOf) => Layout<AmqpRows
   }),
   bindings: (buttonOf) => ({
     title: 'Bindings',
-    key: (row) => [row.source, row.key, row.to, row.destination, row.arguments],
+    key: (row) => [row.source, row.to, row.destination, row.properties_key],
     columns: [
       ['exchange', (row) => visibleName(row.source)],
       [t('routing key', 'chave'), (row) => visibleName(row.key) || '–'],

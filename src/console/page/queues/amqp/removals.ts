@@ -5,7 +5,7 @@ import { visibleName } from '../../queue-names.ts'
 import { number, t } from '../../words.ts'
 import { readQueues } from '../list.ts'
 import { OPEN_STATES } from '../words.ts'
-import { type ApiBinding, manage } from './manage.ts'
+import { manage } from './manage.ts'
 
 export type Plan = { question: { title: string; text: string }; run(): Promise<unknown>; success: string }
 
@@ -127,16 +127,13 @@ export function exchangeDeletionOf(exchange: AmqpExchange): Removal {
   }
 }
 
-export function unbindingOf({ vhost, source, key, to, destination, arguments: given }: AmqpBinding): Removal {
+export function unbindingOf({ vhost, source, key, to, destination, properties_key: id }: AmqpBinding): Removal {
   const subject = `${visibleName(destination)} ${t('from', 'de')} ${visibleName(source)}`
-  const path = ['bindings', vhost, 'e', source, to[0]!, destination]
-  const isMeant = (row: ApiBinding): boolean =>
-    row.routing_key === key && JSON.stringify(row.arguments) === JSON.stringify(JSON.parse(given))
-  const run = async (): Promise<void> => {
-    // Only the listener can name a binding that has arguments.
-    const found = (await manage<ApiBinding[]>('GET', path)).find(isMeant)
-    if (found !== undefined) await manage('DELETE', [...path, found.properties_key])
-  }
+  const run = (): Promise<unknown> =>
+    manage('DELETE', ['bindings', vhost, 'e', source, to[0]!, destination, id]).catch((error: ApiError) => {
+      if (error.code !== 'http_404') throw error
+      throw new ApiError(error.code, t('That binding is already gone.', 'Esse binding já foi removido.'))
+    })
   const plan = async (): Promise<Plan> => {
     const exchange = await manage<{ type: string; auto_delete: boolean }>('GET', ['exchanges', vhost, source])
     const effect = t(
