@@ -12,6 +12,8 @@ import { packedReadme } from './readme.mjs'
 import { npmCommand, root } from './setup.mjs'
 
 const PYTHON = 'clients/python'
+/** npm and PyPI show these, and let nobody change them afterwards. */
+const REGISTRY_PAGES = ['README.md', 'clients/node/README.md', `${PYTHON}/README.md`]
 const TOOLS = {
   'Python with pip': ['python3', '-m', 'pip', '--version'],
   'a running Docker engine': ['docker', 'info'],
@@ -52,8 +54,10 @@ function disagreements(tag) {
   if (tag === undefined) return found
   if (tag !== `v${version}`) found.push(`the tag is "${tag}", but the packages' version needs v${version}`)
   const heading = /^## (.*)/m.exec(read('CHANGELOG.md'))[1]
-  if (heading.split(' ')[0] !== version || heading.includes('unreleased'))
+  if (heading.split(' ')[0] !== version || /unreleased/i.test(heading))
     found.push(`CHANGELOG.md begins with "${heading}", but must begin with ${version} as a released version`)
+  for (const page of REGISTRY_PAGES)
+    if (/not\s+published/.test(read(page))) found.push(`${page} says "not published", and a registry would show that`)
   return found
 }
 

@@ -1,4 +1,5 @@
-# Publishes a tag to npm, PyPI and GitHub's container registry. CONTRIBUTING.md says how to set it up.
+# Publishes a tag to PyPI and GitHub's container registry, and stages it on npm, where the owner then approves it.
+# CONTRIBUTING.md says how to set it up.
 name: Release
 
 on:
@@ -23,7 +24,7 @@ jobs:
               "Settings > Secrets and variables > Actions, and run the failed jobs again."
             status=1
           }
-          $HAS_NPM_TOKEN || missing NPM_TOKEN 'an npm token that may publish compasso-client and compasso-cluster'
+          $HAS_NPM_TOKEN || missing NPM_TOKEN 'an npm token that may stage compasso-client and compasso-cluster'
           $HAS_PYPI_TOKEN || missing PYPI_TOKEN 'a PyPI token that may publish compasso'
           exit $status
 
@@ -53,7 +54,7 @@ jobs:
     needs: build
     uses: ./.github/workflows/ci.yml
 
-  # This job has the secrets, so it runs no code of the checkout. If it fails, run it again: it skips what is published.
+  # This job has the secrets, so it runs no code of the checkout. If it fails, run it again: it skips what is done.
   publish:
     needs: [credentials, build, tests]
     runs-on: ubuntu-24.04
@@ -81,22 +82,24 @@ jobs:
           docker load --input compasso-image-*.tar
           npm whoami || { echo '::error::Nothing is published, because npm refuses NPM_TOKEN.'; exit 1; }
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GITHUB_TOKEN"
-      # Only an upload shows whether PyPI accepts its token, so the wheel goes first.
-      - name: Publish the wheel
-        env:
-          TWINE_USERNAME: __token__
-          TWINE_PASSWORD: ${{ secrets.PYPI_TOKEN }}
-        run: twine upload --non-interactive --skip-existing ./*.whl
-      - name: Publish the npm packages
+      # npm lets no token publish, only stage. That can be taken back, so it goes first.
+      - name: Stage the npm packages
         env:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
           version=${GITHUB_REF_NAME#v}
           for name in compasso-client compasso-cluster; do
             file=./$name-$version.tgz
-            [[ $(npm view "$name@$version" dist.shasum 2>/dev/null) == "$(sha1sum "$file" | cut -d ' ' -f 1)" ]] ||
-              npm publish "$file" --access public
+            known=$(npm view "$name@$version" dist.shasum 2>/dev/null; npm stage list "$name" --json) || true
+            [[ $known == *"$(sha1sum "$file" | cut -d ' ' -f 1)"* ]] || npm stage publish "$file" --access public
           done
+          echo '::notice::The npm packages are public once you approve them: npm stage list, then npm stage approve ID.'
+      # Only an upload shows whether PyPI accepts its token, so the wheel goes before the image.
+      - name: Publish the wheel
+        env:
+          TWINE_USERNAME: __token__
+          TWINE_PASSWORD: ${{ secrets.PYPI_TOKEN }}
+        run: twine upload --non-interactive --skip-existing ./*.whl
       - name: Publish the image
         run: |
           version=${GITHUB_REF_NAME#v}
