@@ -26,7 +26,7 @@ import { servedAt } from './openrpc-server.ts'
 import { decodeRequests } from './request-text.ts'
 import { isSendingLarge } from './rpc-body.ts'
 import { addRpcRoute, type RpcRouteOptions } from './rpc-route.ts'
-import { closeSilent } from './silence.ts'
+import { closeSilent, ifStillSilent } from './silence.ts'
 import { createWaits } from './waits.ts'
 
 export type GatewayOptions = {
@@ -157,7 +157,7 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
     http: { headersTimeout: headersMs, connectionsCheckingInterval: 1000 },
     // Routes check their input with zod. Fastify's own compilers would take a tenth of the console's start.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
-    clientErrorHandler: refuseConnection,
+    clientErrorHandler: handleClientError,
     frameworkErrors: (error, _, reply) => sendError(reply, 400, error.message),
   })
   shareConnections(app.server, connections)
@@ -233,8 +233,14 @@ function sendError(reply: FastifyReply, status: number, message: string, reason?
 }
 
 /** Answers requests that are not valid HTTP or arrive too slowly. Fastify has no response object for them, only the socket. */
+function handleClientError(error: Error & { code?: string }, socket: Socket): void {
+  if (error.code !== 'ERR_HTTP_REQUEST_TIMEOUT') refuseConnection(error, socket)
+  // The request may have waited unread while this process stalled. Its first byte starts Node's time limits again.
+  else if (socket.bytesRead === 0) ifStillSilent(socket, () => refuseConnection(error, socket))
+  else if (!isSendingLarge(socket)) refuseConnection(error, socket)
+}
+
 function refuseConnection(error: Error & { code?: string }, socket: Socket): void {
-  if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && isSendingLarge(socket)) return
   if (!socket.writable || error.code === 'ECONNRESET') {
     socket.destroy()
     return

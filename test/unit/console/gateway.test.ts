@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import { text as readText } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectClient } from '../../../src/client/client.ts'
 import { pageFiles } from '../../../src/console/page-files.ts'
 import { createGateway, type Gateway } from '../../../src/http/gateway/gateway.ts'
@@ -25,6 +26,8 @@ let gateway: Gateway
 let base: string
 /** What a request hears of which the body does not come. Begun first: it is given ten seconds. */
 let slow: Promise<string>
+/** The same for a connection on which nothing comes, and one whose headers do not end. */
+let unfinished: Promise<string>[]
 let port: number
 let ready = false
 
@@ -54,6 +57,7 @@ before(async () => {
   slow = exchange(
     'POST /rpc HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 100\r\n\r\n{',
   )
+  unfinished = ['', 'GET / HTTP/1.1\r\n'].map(exchange)
 })
 after(async () => {
   gateway.cut()
@@ -318,8 +322,20 @@ test('a pipelined request is refused before it uses any resources', async () => 
 test('a request that is late, too large or not HTTP gets an error and is disconnected', async () => {
   assert.match(await exchange('garbage\r\n\r\n'), /^HTTP\/1.1 400 .*\{"error":/s)
   assert.match(await exchange(`GET / HTTP/1.1\r\nhost: x\r\nx: ${'y'.repeat(20_000)}\r\n\r\n`), /^HTTP\/1.1 431 /)
-  assert.match(await slow, /^HTTP\/1.1 408 .*too slowly/s)
+  for (const answer of [slow, ...unfinished]) assert.match(await answer, /^HTTP\/1.1 408 .*too slowly/s)
   assert.deepEqual(logged, [], 'nothing of all this is a fault of ours')
+})
+
+test('the first request of a connection is answered, however long the gateway has stalled before reading it', async () => {
+  const socket = connect(port, '127.0.0.1')
+  await once(socket, 'connect')
+  // The gateway accepts connections in their order, so it has this one when it has answered a later one.
+  await exchange('garbage\r\n\r\n')
+  // Timers come next in the event loop, and reading only after them.
+  await nextTurn()
+  socket.write('GET /page/main.js HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n')
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, HTTP_LIMITS.headersMs + 100)
+  assert.match(await readText(socket), /^HTTP\/1.1 200 /)
 })
 
 function finish(): void {
