@@ -28,7 +28,7 @@ export class Refusal extends ApiError {
 }
 
 /** After such an error, nobody knows whether a write has taken effect. */
-export const isUncertain = ({ code }: ApiError): boolean =>
+export const isUncertain = ({ code }: Pick<ApiError, 'code'>): boolean =>
   ['unavailable', 'timeout', 'expelled', 'unreachable'].includes(code)
 
 /** Whether a write must keep its id. A refusal by the gateway says nothing about an earlier attempt. */

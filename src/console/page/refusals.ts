@@ -1,4 +1,9 @@
-/** The cluster refuses in English. These are the Portuguese texts of the refusals that the page's forms can cause. */
+/**
+ * The words for refusals. The cluster refuses with a code and an English text. Every code has words in both languages,
+ * and the texts that the page's forms can cause have a translation.
+ */
+import type { ErrorCode } from '../../protocol/errors.ts'
+import { t } from './words.ts'
 
 /** In the English text, `*` stands for a name or a number. `$1` is the first of them. The first match counts. */
 const SENTENCES: [english: string, portuguese: string][] = [
@@ -57,22 +62,49 @@ const SENTENCES: [english: string, portuguese: string][] = [
 const patternOf = (english: string): RegExp =>
   new RegExp(`^${english.replaceAll('.', '\\.').replaceAll('*', '(.*?)')}$`)
 
-/** By error code, or by the status of HTTP. */
-const KINDS: [codes: string[], portuguese: string][] = [
-  [['bad_request', 'reserved_name', 'http_400'], 'pedido inválido'],
-  [['not_found', 'unknown_user', 'unknown_channel', 'http_404'], 'não encontrado'],
-  [['already_exists'], 'já existe'],
-  [['too_large', 'http_413'], 'grande demais'],
-  [['full'], 'não há mais espaço'],
-  [['expired'], 'expirou'],
-  [['unauthorised', 'http_401', 'http_403'], 'sem permissão'],
-  [['http_409'], 'não é possível agora'],
-  [['unavailable', 'timeout', 'expelled', 'http_429', 'http_503'], 'o cluster não pode atender agora'],
-]
+/** `duplicate` is a reason in skipped.jsonl, and `conflict` is the status 409 of HTTP. */
+type Kind = ErrorCode | 'duplicate' | 'conflict'
+
+const KINDS: Record<Kind, [english: string, portuguese: string]> = {
+  bad_request: ['the request is not valid', 'pedido inválido'],
+  unknown_service: ['there is no such service', 'esse serviço não existe'],
+  unknown_user: ['there is no such user', 'esse usuário não existe'],
+  unknown_channel: ['there is no such channel', 'esse canal não existe'],
+  already_exists: ['it exists already', 'já existe'],
+  reserved_name: ['the name is reserved', 'o nome é reservado'],
+  too_large: ['it is too large', 'grande demais'],
+  not_found: ['it was not found', 'não encontrado'],
+  unavailable: ['the cluster is unavailable', 'o cluster está indisponível'],
+  timeout: ['no answer in time', 'nenhuma resposta a tempo'],
+  expelled: ['its server was expelled', 'o seu servidor foi expulso'],
+  unauthorised: ['it is not permitted', 'sem permissão'],
+  internal: ['there was an error', 'houve um erro'],
+  lease_lost: ['the lease is lost', 'a reserva foi perdida'],
+  full: ['there is no more room', 'não há mais espaço'],
+  expired: ['it has expired', 'expirou'],
+  duplicate: ['it repeats an earlier one', 'repete um anterior'],
+  conflict: ['it is not possible now', 'não é possível agora'],
+}
+
+const OF_HTTP: Record<string, Kind> = {
+  http_400: 'bad_request',
+  http_401: 'unauthorised',
+  http_403: 'unauthorised',
+  http_404: 'not_found',
+  http_409: 'conflict',
+  http_413: 'too_large',
+  http_429: 'unavailable',
+  http_503: 'unavailable',
+}
+
+const wordsOf = (code: string): [english: string, portuguese: string] =>
+  KINDS[OF_HTTP[code] ?? (code as Kind)] ?? KINDS.internal
+
+export const refusalNamed = (code: string): string => t(...wordsOf(code))
 
 /** A rare refusal gets only its kind in Portuguese, and keeps its details in English. */
 export function inPortuguese(code: string, description: string): string {
   const known = SENTENCES.find(([english]) => patternOf(english).test(description))
   if (known !== undefined) return description.replace(patternOf(known[0]), known[1])
-  return `${KINDS.find(([codes]) => codes.includes(code))?.[1] ?? 'houve um erro'} (${description})`
+  return `${wordsOf(code)[1]} (${description})`
 }

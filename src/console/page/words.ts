@@ -1,6 +1,6 @@
 /** Texts and numbers in the chosen language. Call these while rendering, so that a change of language takes effect. */
 import type { LiveState } from '../../protocol/console/live.ts'
-import { type Duration, inRoughUnit } from '../../protocol/display/durations.ts'
+import { type Duration, inRoughUnit, withSign } from '../../protocol/display/durations.ts'
 import { language } from './settings.ts'
 
 /** Each text is written in both languages where it is used, so the compiler finds a missing translation. */
@@ -9,7 +9,11 @@ export const t = <Text>(english: Text, portuguese: Text): Text => (language.valu
 export const locale = (): string => t('en', 'pt-BR')
 
 export const number = (value: number, digits = 0): string =>
-  value.toLocaleString(locale(), { minimumFractionDigits: digits, maximumFractionDigits: digits })
+  value.toLocaleString(locale(), {
+    minimumFractionDigits: digits,
+    maximumFractionDigits: digits,
+    signDisplay: 'negative',
+  })
 
 /** A duration with its unit, and only as precise as people need it. */
 export function duration(ms: number): string {
@@ -19,11 +23,8 @@ export function duration(ms: number): string {
   return `${number(ms, size > 0 && size < 10 ? 1 : 0)} ms`
 }
 
-/** A value with its sign. One that `show` rounds to zero gets a plus. */
-export function withSign(value: number, show: (size: number) => string): string {
-  const size = show(Math.abs(value))
-  return `${value < 0 && /[1-9]/.test(size) ? '−' : '+'}${size}`
-}
+/** How far a clock is ahead, or behind. */
+export const signedDuration = (ms: number): string => withSign(ms, duration)
 
 export const withUnit = ({ amount, unit }: Duration<string>): string => `${number(amount)} ${unit}`
 
@@ -67,4 +68,36 @@ export function stateNamed(state: LiveState): string {
     down: t('down', 'fora do ar'),
   }
   return names[state] ?? state
+}
+
+/** What all lines of a public file are. */
+export function eventNamed(log: string): string {
+  const names = new Map([
+    ['publications', t('a publication', 'uma publicação')],
+    ['messages', t('a direct message', 'uma mensagem direta')],
+    ['logins', t('a login', 'um login')],
+    ['passwords', t('a change of a password', 'uma alteração de senha')],
+    ['_sessions', t('a logout', 'o fim de uma sessão')],
+    ['channels', t('a new channel', 'um novo canal')],
+    ['plays', t('a track was played', 'uma faixa foi tocada')],
+    ['playlists', t('a change to a playlist', 'uma alteração numa playlist')],
+    ['profiles', t('a change to a profile', 'uma alteração num perfil')],
+    ['queues', t('a change to a queue or its jobs', 'uma alteração numa fila ou nas suas tarefas')],
+    ['_pieces', t('a part of the upload of a large value', 'uma parte do upload de um valor grande')],
+    [
+      'routes',
+      t('a change to the AMQP listener’s term or routes', 'uma alteração no mandato ou nas rotas do listener AMQP'),
+    ],
+    ['services', t('a worker announces a service', 'um worker anuncia um serviço')],
+    [
+      'cuts',
+      t(
+        'upkeep of the storage, such as a retention policy, an erasure or a compaction',
+        'manutenção do armazenamento, como uma política de retenção, uma exclusão ou uma compactação',
+      ),
+    ],
+    ['_rules', t('the servers agree on a feature level', 'os servidores combinam um nível de recursos')],
+    ['skipped', t('a request that had no effect', 'um pedido que não teve efeito')],
+  ])
+  return names.get(log) ?? t('an event of a plug-in', 'um evento de um plug-in')
 }

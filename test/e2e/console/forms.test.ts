@@ -296,6 +296,36 @@ describe('forms and lists', { skip: hasNoBrowser() }, () => {
     await shows(page, 'body p', 'reload the page')
   })
 
+  test('a page whose script did not arrive is loaded without a reload, once it does', async (t) => {
+    const page = await show(t, 'now')
+    await page.route('**/page/history/slider.js', (route) => route.abort())
+    // The first failure is that of the load which nobody has asked for.
+    await Promise.all([
+      page.waitForEvent('requestfailed', (request) => request.url().endsWith('/slider.js')),
+      page.reload(),
+    ])
+    await page.getByRole('link', { name: 'History', exact: true }).click()
+    await shows(page, '[role=alert]', 'could not be loaded')
+    await page.unrouteAll()
+    await shows(page, 'h1', 'Go back to any position')
+  })
+
+  test("the listener's own events are never the example of a message, and have a title when chosen", async (t) => {
+    const page = await show(t, 'clocks')
+    const { channel } = await open(t, node.amqp)
+    const { line, example } = await waitFor(async () => {
+      await channel.assertExchange(`example-${performance.now()}`, 'fanout')
+      return page.evaluate<{ line: number; example?: string } | undefined>(`(async () => {
+        const [{ bars, now }, { newestFinished }] = [await import('/page/live.js'), await import('/page/score/story.js')]
+        const bar = bars.get('server-1')?.findLast(({ at }) => at < now.peek() - 1000)
+        return bar?.log === 'routes' ? { line: bar.n, example: newestFinished()?.log } : undefined
+      })()`)
+    }, 'a change of the routes to be traced')
+    assert.notEqual(example, 'routes')
+    await page.goto(`${node.http}/#now/routes/${line}`)
+    await shows(page, '.story h2', 'AMQP listener')
+  })
+
   test('the header has one row in Portuguese, with a login', async (t) => {
     const page = await show(t, 'queues', 'pt-BR')
     await page.route('**/session', (route) => route.fulfill({ json: { user: 'administradora', required: false } }))

@@ -3,8 +3,12 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { Browser } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
+import { DUPLICATE, SKIPPED } from '../../../src/core/records/lines.ts'
+import type { Past } from '../../../src/protocol/console/past.ts'
 import type { Summary } from '../../../src/protocol/console/summary.ts'
+import { ERROR_CODES } from '../../../src/protocol/errors.ts'
 import { CATALOGUE } from '../../../src/services/course/music/tracks.ts'
+import { DECLARED_LOGS } from '../../../src/services/logs.ts'
 import {
   assertAccessible,
   consoleUrl,
@@ -79,6 +83,30 @@ test('History matches the files at every position, and works with the keyboard',
   await page.keyboard.press('Enter')
   await shows(page, '.past-lines', 'gal entra')
   await waitFor(() => page.url().endsWith(`#history/${last}`), 'the address to name the position')
+})
+
+test('History has words for every refusal, and takes no line of the cluster for that of a plug-in', {
+  skip,
+}, async (t) => {
+  const kinds = [
+    ...[...ERROR_CODES, DUPLICATE].map((skipped) => ({ log: SKIPPED, skipped })),
+    ...[...DECLARED_LOGS.keys()].map((log) => ({ log, user: 'rita' })),
+    { log: 'queues', op: 'signal', queue: 'orders' },
+  ]
+  const lines = kinds.map((kind, index) => ({ n: index + 1, time: 0, clock: 1, origin: 'server-1@1', ...kind }))
+  const page = await openConsole(t, browser, cluster, 'messages')
+  const real = (await (await fetch(`${consoleUrl(cluster)}/past`)).json()) as Past
+  await page.route('**/past?*', (route) => {
+    const position = Number(new URL(route.request().url()).searchParams.get('position'))
+    return route.fulfill({ json: { ...real, position, lines: lines.slice(0, position) } })
+  })
+  for (let position = lines.length; position > 0; position -= 12) {
+    await page.goto(`${consoleUrl(cluster)}/#history/${position}`)
+    await shows(page, '.past-moment', `After event ${position}:`)
+    const sentences = await page.locator('.past-lines li > span').allTextContents()
+    assert.equal(sentences.length, Math.min(12, position))
+    assert.doesNotMatch(sentences.join('\n'), /_|plug-in|\(\w+\)/)
+  }
 })
 
 test('Clocks lists the servers by rank, in whatever order the console has found them', { skip }, async (t) => {

@@ -45,6 +45,13 @@ test('the table lists all processes and aligns the numbers', () => {
   ])
 })
 
+test('a value that is shown as zero has no minus sign', () => {
+  const lines = describeClocks(
+    summarise([server(1, time({ rawOffsetMs: -0.001, offsetMs: -0.0004, driftPpm: -0.04 }))]),
+  )
+  assert.match(lines[2]!, / -0\.001 +\+0\.000 +1\.500 +\+0\.0 /)
+})
+
 test('the table marks a missing bound, status, answer or coordinator', () => {
   const unknown = time({ errorMs: null, coordinator: null })
   const dead: ProcessClocks = { ...server(3, null, 'down'), clock: null }

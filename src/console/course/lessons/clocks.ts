@@ -11,7 +11,7 @@ const LIAR = 2
 /** How long the learner watches a correction. In this time, a clock that is far ahead falls back by 900 ms. */
 const WATCH_MS = 2000
 const LEAST_CORRECTION_MS = 500
-/** The end of a smaller fault may move the agreed time by a few seconds, too. */
+/** A smaller move of the agreed time does not count, because it may come from an earlier fault that has just healed. */
 const LEAST_MOVE_MS = 5000
 
 /** Waits until all servers tell their clocks, and these meet a condition. */

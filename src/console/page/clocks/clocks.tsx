@@ -1,6 +1,7 @@
 /** The page Clocks: how wrong the servers' physical clocks are, the Lamport clocks, and why both exist. */
 import { useEffect, useState } from 'preact/hooks'
 import type { LiveProcess, LiveServer } from '../../../protocol/console/live.ts'
+import { withSign } from '../../../protocol/display/durations.ts'
 import { isAnswering, isServing, now, status } from '../live.ts'
 import { Composer } from '../messages/composer.tsx'
 import { type Fact, Facts } from '../parts.tsx'
@@ -8,7 +9,7 @@ import { linkTo } from '../route.ts'
 import { arrowsOf, type Note, ownTime } from '../score/notes.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
 import { Table } from '../table.tsx'
-import { duration, number, processNamed, serversNamed, stateNamed, t, withSign } from '../words.ts'
+import { duration, number, processNamed, serversNamed, stateNamed, t } from '../words.ts'
 import { colourOf, OffsetPlot } from './plot.tsx'
 
 export function Clocks() {
@@ -105,7 +106,9 @@ function TwoWays() {
         <input type="checkbox" checked={byClocks} onChange={(event) => setByClocks(event.currentTarget.checked)} />
         {t('Draw by the machines’ own clocks', 'Desenhar pelos relógios das máquinas')}
       </label>
-      {shown !== null && (
+      {shown === null ? (
+        <p class="lead">{t('Send a message, and it is drawn here.', 'Envie uma mensagem, e ela é desenhada aqui.')}</p>
+      ) : (
         <Story {...shown} byClocks={byClocks} explain={(notes) => explanationOf(notes, byClocks)}>
           <button type="button" onClick={() => setShown(newestFinished() ?? shown)}>
             {t('Show the newest', 'Mostrar a mais nova')}

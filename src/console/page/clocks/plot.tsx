@@ -2,7 +2,7 @@
 import type { LiveStatus } from '../../../protocol/console/live.ts'
 import { isAnswering, statuses } from '../live.ts'
 import { useWidth } from '../width.ts'
-import { duration, t } from '../words.ts'
+import { duration, signedDuration, t } from '../words.ts'
 
 const SPAN_MS = 60_000
 const HEIGHT = 210
@@ -57,8 +57,7 @@ export function OffsetPlot() {
           <g key={offset}>
             <path class={`staff ${offset === 0 ? 'strong' : ''}`} d={`M${LEFT} ${yOf(offset)}H${width}`} />
             <text x={LEFT - 8} y={yOf(offset) + 4} text-anchor="end">
-              {offset > 0 && '+'}
-              {duration(offset)}
+              {offset === 0 ? duration(0) : signedDuration(offset)}
             </text>
           </g>
         ))}

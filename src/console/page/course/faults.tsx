@@ -1,7 +1,7 @@
 /** The buttons that break servers, and the bar that counts down until they heal. */
 import { useId, useRef, useState } from 'preact/hooks'
 import type { FaultKind } from '../../../protocol/faults.ts'
-import { capitalised, duration, serversNamed, t, withSign } from '../words.ts'
+import { capitalised, serversNamed, signedDuration, t } from '../words.ts'
 import { lab, order, refusal, useLabUpdates } from './state.ts'
 
 const DURATIONS_S = [5, 20, 60]
@@ -62,11 +62,8 @@ const faultKinds = (): FaultKind[] => Object.keys(faultTexts()) as FaultKind[]
 /** The faults that the lesson Detective chooses from. */
 export const hiddenKinds = (): FaultKind[] => faultKinds().filter((kind) => kind !== 'links')
 
-/** An offset, with its sign. */
-export const signed = (ms: number): string => withSign(ms, duration)
-
 export const describeFault = (kind: FaultKind, servers: number[], ms: number): string =>
-  `${capitalised(serversNamed(...servers))}: ${faultTexts()[kind].state}${ms === 0 ? '' : ` (${signed(ms)})`}`
+  `${capitalised(serversNamed(...servers))}: ${faultTexts()[kind].state}${ms === 0 ? '' : ` (${signedDuration(ms)})`}`
 
 type ButtonsProps = { servers: number[]; seconds: number; onUse?(): void }
 

@@ -1,9 +1,11 @@
 /** Shows what a lesson has observed. */
 import type { ComponentChildren } from 'preact'
 import type { Observation, Said, Symptoms } from '../../../protocol/console/lab.ts'
+import { isUncertain } from '../api.ts'
+import { refusalNamed } from '../refusals.ts'
 import { Table } from '../table.tsx'
-import { capitalised, duration, locale, number, serversNamed, t } from '../words.ts'
-import { describeFault, signed } from './faults.tsx'
+import { capitalised, duration, locale, number, serversNamed, signedDuration, t } from '../words.ts'
+import { describeFault } from './faults.tsx'
 
 type Of<Type> = Extract<Observation, { type: Type }>
 
@@ -88,8 +90,8 @@ export function Observed({ what }: { what: Observation }) {
           }
           servers={what.clocks}
           rows={[
-            [t('The machine’s clock', 'Relógio da máquina'), ({ machineMs }) => signed(machineMs)],
-            [t('The corrected clock', 'Relógio corrigido'), ({ correctedMs }) => signed(correctedMs)],
+            [t('The machine’s clock', 'Relógio da máquina'), ({ machineMs }) => signedDuration(machineMs)],
+            [t('The corrected clock', 'Relógio corrigido'), ({ correctedMs }) => signedDuration(correctedMs)],
           ]}
         />
       )
@@ -101,16 +103,11 @@ export function Observed({ what }: { what: Observation }) {
   }
 }
 
-/** An OK, or an error in words. An error that no lesson expects keeps its code. */
+/** An OK, or an error in words. */
 function Answer({ code }: { code: string }) {
   if (code === 'OK') return <b class="good">OK</b>
-  const errors: Record<string, string> = {
-    unavailable: t('no OK: the cluster is unavailable', 'sem OK: o cluster está indisponível'),
-    timeout: t('no OK: no answer in time', 'sem OK: nenhuma resposta a tempo'),
-    already_exists: t('refused: it exists already', 'recusado: já existe'),
-    lease_lost: t('refused: the lease is lost', 'recusado: a reserva foi perdida'),
-  }
-  return <b class="warn">{errors[code] ?? `${t('error', 'erro')} ${code}`}</b>
+  const verdict = isUncertain({ code }) ? t('no OK', 'sem OK') : t('refused', 'recusado')
+  return <b class="warn">{`${verdict}: ${refusalNamed(code)}`}</b>
 }
 
 function Request({ user, verb, text, answer, ms }: Said & { verb: string }) {
@@ -200,7 +197,10 @@ function Clues({ sent, servers }: Of<'symptoms'>) {
         [t('Messages taken from clients', 'Mensagens aceitas de clientes'), ({ taken }) => taken],
         [t('Messages in its file', 'Mensagens no arquivo'), ({ held }) => held],
         [t('Quickest OK', 'OK mais rápido'), ({ answerMs }) => (answerMs === null ? '–' : duration(answerMs))],
-        [t('Error of its clock', 'Erro do relógio'), ({ clockMs }) => (clockMs === null ? '–' : signed(clockMs))],
+        [
+          t('Error of its clock', 'Erro do relógio'),
+          ({ clockMs }) => (clockMs === null ? '–' : signedDuration(clockMs)),
+        ],
       ]}
     />
   )

@@ -2,8 +2,9 @@
 import type { PastLine } from '../../../protocol/console/past.ts'
 import { Meta } from '../parts.tsx'
 import { shownName } from '../queue-names.ts'
+import { refusalNamed } from '../refusals.ts'
 import { linkTo } from '../route.ts'
-import { number, t } from '../words.ts'
+import { eventNamed, number, t } from '../words.ts'
 
 /** How many positions `/past` covers. */
 const POSITIONS = 12
@@ -48,7 +49,7 @@ function Line({ line }: { line: PastLine }) {
   return (
     <>
       <span>
-        {sentenceOf(line)}{' '}
+        {sentenceOf(line) ?? eventNamed(line.log)}{' '}
         {line.payload !== undefined ? <code>{line.payload}</code> : line.message !== undefined && <q>{line.message}</q>}
         {line.meta !== undefined && <Meta json={line.meta} />}
       </span>
@@ -77,6 +78,10 @@ function sentenceOfQueue({ op, queue, channel, worker = t('a worker', 'um worker
       `um agendamento de #${channel} acompanha um salto dos relógios`,
     ),
     fire: t(`a schedule adds a job to #${channel}`, `um agendamento acrescenta uma tarefa a #${channel}`),
+    run: t(`a workflow of ${queue} records its progress`, `um workflow de ${queue} registra o seu progresso`),
+    wait: t(`a job of ${queue} begins to wait`, `uma tarefa de ${queue} começa a esperar`),
+    signal: t(`a job of ${queue} gets a signal`, `uma tarefa de ${queue} recebe um sinal`),
+    cancel: t(`a workflow of ${queue} is cancelled`, `um workflow de ${queue} é cancelado`),
   }
   return sentences[op ?? '']
 }
@@ -106,12 +111,12 @@ function sentenceOfUpload({ op, channel }: PastLine): string {
   return t('an upload is committed', 'um upload é confirmado')
 }
 
-function sentenceOf(stored: PastLine): string {
+/** Undefined if the line's file says all that the page knows of it. */
+function sentenceOf(stored: PastLine): string | undefined {
   const line = { ...stored }
   if (line.queue) line.queue = shownName(line.queue)
   if (line.channel) line.channel = shownName(line.channel)
   const { log, user, channel, src, dst, operation, name, title, skipped } = line
-  const ofPlugin = t('an event of a plug-in', 'um evento de um plug-in')
   switch (log === 'playlists' ? `playlist ${operation}` : log) {
     case 'logins':
       return t(`${user} logs in`, `${user} entra`)
@@ -135,22 +140,16 @@ function sentenceOf(stored: PastLine): string {
     case 'playlist remove':
       return t(`${user} removes ${title} from ${name}`, `${user} tira ${title} de ${name}`)
     case 'skipped':
-      return t(`a request without effect (${skipped})`, `um pedido sem efeito (${skipped})`)
+      return `${eventNamed(log)}: ${refusalNamed(skipped ?? '')}`
     case 'queues':
-      return sentenceOfQueue(line) ?? ofPlugin
+      return sentenceOfQueue(line)
     case '_pieces':
       return sentenceOfUpload(line)
     case 'routes':
-      return sentenceOfListener(line) ?? ofPlugin
-    case 'cuts':
-      return t(
-        'a retention policy, an erasure or a step of a compaction',
-        'uma política de retenção, uma exclusão ou um passo de uma compactação',
-      )
+      return sentenceOfListener(line)
     case 'services':
-      if (name === undefined) return ofPlugin
-      return t(`a worker announces the service ${name}`, `um worker anuncia o serviço ${name}`)
+      return name && t(`a worker announces the service ${name}`, `um worker anuncia o serviço ${name}`)
     default:
-      return ofPlugin
+      return undefined
   }
 }

@@ -1,16 +1,33 @@
 /** Draws a score: a line for each process, a note for each thing it does, and a bar line for each position in the order. */
-import type { ReadonlySignal, Signal } from '@preact/signals'
+import { type ReadonlySignal, type Signal, signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useMemo } from 'preact/hooks'
 import { useWidth } from '../width.ts'
-import { locale, processNamed, t } from '../words.ts'
+import { locale, number, processNamed, t } from '../words.ts'
 import { describeArrow, describeNote, voiceOf } from './describe.ts'
-import { type Engraving, engrave, type Label, type Manuscript } from './engraving.ts'
+import { type Engraving, engrave, type Label, type Look, type Manuscript, type Typesetter } from './engraving.ts'
 import { BASELINE, type Stroke } from './labels.ts'
 import { Legend, NoteHead } from './legend.tsx'
 import { type Arrow, arrowsOf, isServer, isThroughProxy, layOut, type Note } from './notes.ts'
 import type { Slur } from './slurs.ts'
-import { fontOf, fontsLoaded, typesetterOf } from './typesetter.ts'
+
+/** The texts get their type from here and not from a style sheet, so that they are drawn as they were measured. */
+const fontOf = (look: Look): string => `${look === 'bar' ? '700' : 'italic'} 13.5px "Source Serif", Georgia, serif`
+
+/** Changes when a font has arrived, and all texts must be measured again. */
+const fontsLoaded = signal(0)
+document.fonts.addEventListener('loadingdone', () => fontsLoaded.value++)
+
+const ruler = document.createElement('canvas').getContext('2d')!
+
+/** Measures the texts in the type in which the browser draws them. */
+const typesetterOf = (isOneEvent: boolean): Typesetter => ({
+  widthOf(text, look) {
+    ruler.font = fontOf(look)
+    return ruler.measureText(text).width
+  },
+  barText: (position) => `${isOneEvent ? t('position ', 'posição ') : ''}${number(position)}`,
+})
 
 export type ScoreProps = Manuscript & {
   /** The notes to draw in full colour; by default all. */

@@ -7,7 +7,7 @@ import { request } from '../api.ts'
 import { bars, isServing, notes, now, status } from '../live.ts'
 import { shownName } from '../queue-names.ts'
 import { useWidth } from '../width.ts'
-import { capitalised, duration, number, processNamed, t } from '../words.ts'
+import { capitalised, duration, eventNamed, number, processNamed, t } from '../words.ts'
 import { describeStep, isAtClient, labelOf } from './describe.ts'
 import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf, outlineOf, type Step } from './journey.ts'
 import { layOut, type Note } from './notes.ts'
@@ -40,6 +40,9 @@ export type StoryProps = Pick<ScoreProps, 'byClocks' | 'onPick' | 'picked'> &
     children?: ComponentChildren
   }
 
+/** The cluster writes to these files unasked, so their events are no example of a message. */
+const HOUSEKEEPING = ['routes', 'cuts', '_rules']
+
 /** The newest event whose whole journey is likely to be in the traces. A publication is preferred. */
 export function newestFinished(): Choice | null {
   const serving = status.peek()?.servers.filter(isServing) ?? []
@@ -48,7 +51,7 @@ export function newestFinished(): Choice | null {
   // Under load, the bars on both sides of a gap belong to events that were only partly traced.
   const isGap = (index: number): boolean => 'until' in (row[index] ?? {})
   const all = row.flatMap((bar, index) =>
-    'n' in bar && bar.at > tracedSince && bar.at < now.peek() - SETTLE_MS
+    'n' in bar && !HOUSEKEEPING.includes(bar.log) && bar.at > tracedSince && bar.at < now.peek() - SETTLE_MS
       ? { ...bar, isWhole: !isGap(index - 1) && !isGap(index + 1) }
       : [],
   )
@@ -240,19 +243,8 @@ function Untraced({ line, children }: { line: PublicLine; children: ComponentChi
 }
 
 function Title({ line, children }: { line: PublicLine; children: ComponentChildren }) {
-  const kinds: Record<string, string> = {
-    messages: t('A direct message', 'Uma mensagem direta'),
-    logins: t('A login', 'Um login'),
-    channels: t('A new channel', 'Um novo canal'),
-    plays: t('A track was played', 'Uma faixa foi tocada'),
-    playlists: t('A change to a playlist', 'Uma alteração numa playlist'),
-    queues: t('A change to a queue or its jobs', 'Uma alteração numa fila ou nas suas tarefas'),
-    _pieces: t('A part of the upload of a large value', 'Uma parte do upload de um valor grande'),
-    services: t('A worker announces a service', 'Um worker anuncia um serviço'),
-    skipped: t('A request that had no effect', 'Um pedido que não teve efeito'),
-  }
   const isSaid = line.message !== undefined
-  const title = line.payload ?? (isSaid ? `“${line.message}”` : (kinds[line.log] ?? t('An event', 'Um evento')))
+  const title = line.payload ?? (isSaid ? `“${line.message}”` : capitalised(eventNamed(line.log)))
   const sender = line.user === '' ? '' : `${line.user} ${t('in', 'em')} `
   const [box, width] = useWidth()
   const size = Math.max(TITLE_SIZES.least, Math.min(TITLE_SIZES.most, width / (title.length * TITLE_LETTER)))

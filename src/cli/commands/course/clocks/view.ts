@@ -5,6 +5,7 @@ import { coloured } from '../../../../platform/text/colours.ts'
 import { escapeControls } from '../../../../platform/text/controls.ts'
 import { table, withCommas } from '../../../../platform/text/table.ts'
 import { terminalWidth } from '../../../../platform/text/wrap.ts'
+import { withSign } from '../../../../protocol/display/durations.ts'
 import type { Room } from '../../../terminal/watch.ts'
 import type { Clocks, ProcessClocks } from './read.ts'
 
@@ -46,7 +47,7 @@ function row({ name, clock, state, time }: ProcessClocks): string[] {
 }
 
 const show = (value: number, digits = 3): string => withCommas(value.toFixed(digits))
-const signed = (value: number, digits = 3): string => `${value < 0 ? '-' : '+'}${show(Math.abs(value), digits)}`
+const signed = (value: number, digits = 3): string => withSign(value, (size) => show(size, digits), '-')
 
 /** One curve of the plot: a server's corrected offsets in ms, with the seconds since the first reading. */
 export type Course = { name: string; points: [seconds: number, offsetMs: number][] }

@@ -4,7 +4,7 @@ import { Fragment, type VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AmqpAbsence, AmqpConsumer, AmqpReport } from '../../../../protocol/console/amqp.ts'
 import { OF_CLUSTER } from '../../../../protocol/display/troubles.ts'
-import { Remedy, nameOf as troubleNamed } from '../../diagnosis.tsx'
+import { nameOf, Remedy } from '../../diagnosis.tsx'
 import { Facts, Search } from '../../parts.tsx'
 import { shownName } from '../../queue-names.ts'
 import { Status } from '../../reading.tsx'
@@ -13,7 +13,7 @@ import { ageOf, number, t } from '../../words.ts'
 import { Adding } from './adding.tsx'
 import { useAsking } from './asking.tsx'
 import { LIST_NAMES, List } from './lists.tsx'
-import { nameOf } from './removals.ts'
+import { clientNamed } from './removals.ts'
 import { useReport } from './report.ts'
 
 export function Amqp(): VNode {
@@ -61,11 +61,11 @@ export function Amqp(): VNode {
 }
 
 function Hung({ consumer: { connection, queue, oldest } }: { consumer: AmqpConsumer }): VNode {
-  const values = { client: nameOf(connection), place: queue, time: ageOf(oldest!.ms), connection: connection.id }
+  const values = { client: clientNamed(connection), place: queue, time: ageOf(oldest!.ms), connection: connection.id }
   const diagnosis = { row: OF_CLUSTER.hung_consumer, values }
   return (
     <p class="notice bad">
-      {troubleNamed(diagnosis)}. <Remedy of={diagnosis} />
+      {nameOf(diagnosis)}. <Remedy of={diagnosis} />
     </p>
   )
 }

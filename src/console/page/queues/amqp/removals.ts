@@ -12,7 +12,7 @@ export type Plan = { question: { title: string; text: string }; run(): Promise<u
 /** `subject` completes the label for a screen reader. `plan` reads what would be lost, and may throw an `ApiError`. */
 export type Removal = { label: string; subject: string; plan(): Plan | Promise<Plan> }
 
-export const nameOf = ({ name, address }: AmqpClient): string => name || address
+export const clientNamed = ({ name, address }: AmqpClient): string => name || address
 
 const counted = (count: number, one: string, many: string): string => `${number(count)} ${count === 1 ? one : many}`
 const messagesNamed = (count: number): string => counted(count, t('message', 'mensagem'), t('messages', 'mensagens'))
@@ -20,10 +20,10 @@ const deleted = (name: string): string => t(`Deleted: ${name}.`, `Apagada: ${nam
 
 export const closingOf = (client: AmqpClient): Removal => ({
   label: t('Close connection', 'Fechar conexão'),
-  subject: nameOf(client),
+  subject: clientNamed(client),
   plan: () => ({
     question: {
-      title: t(`Close the connection ${nameOf(client)}?`, `Fechar a conexão ${nameOf(client)}?`),
+      title: t(`Close the connection ${clientNamed(client)}?`, `Fechar a conexão ${clientNamed(client)}?`),
       text: t(
         `All unacked messages of ${client.user} at ${client.address} are requeued. Its exclusive queues are deleted with their messages, and so are auto-delete queues without another consumer. The client may connect again.`,
         `Todas as mensagens sem ack de ${client.user} em ${client.address} voltam à fila. Suas filas exclusivas são apagadas com as mensagens, assim como as filas auto-delete sem outro consumidor. O cliente pode se conectar de novo.`,
@@ -34,7 +34,7 @@ export const closingOf = (client: AmqpClient): Removal => ({
         if (error.code !== 'http_404') throw error
         throw new ApiError(error.code, t('That connection has already ended.', 'Essa conexão já terminou.'))
       }),
-    success: t(`Closed: ${nameOf(client)}.`, `Conexão fechada: ${nameOf(client)}.`),
+    success: t(`Closed: ${clientNamed(client)}.`, `Conexão fechada: ${clientNamed(client)}.`),
   }),
 })
 
