@@ -25,6 +25,9 @@ MAYBE_TIMESTAMP = re.compile(rb"\xff(?<=[\xd6\xd7\x04\x08\x0c]\xff)")
 EXTENSION_HEADS = {0xD6: 2, 0xD7: 2, 0xC7: 3, 0xC8: 4, 0xC9: 6}
 # A packer's buffer never shrinks, so one that has held more is not used again.
 KEPT_BYTES = 256 * 1024
+# What is no payload, such as a `meta`, is stored as JSON of this depth, and its numbers as floats.
+DEEPEST = 6
+LARGEST_EXACT = 2**53 - 1
 
 # Making a packer takes longer than encoding a job. It leaves this list while it works, because another thread, the
 # handler of a signal or the value itself may encode meanwhile.
@@ -55,6 +58,18 @@ def _plain(value: Any) -> Any:
     if isinstance(value, int):
         raise OverflowError("an integer does not fit into 64 bits")
     raise TypeError(f"MessagePack has no value for a {type(value).__name__}")
+
+
+def refuse_long_integers(value: Any, what: str, depth: int = DEEPEST) -> None:
+    """Raises CallError if the servers would round an integer in a value that is no payload."""
+    if isinstance(value, int) and abs(value) > LARGEST_EXACT:
+        why = "has an integer beyond 2^53, which only a payload keeps exact; send it as text"
+        raise CallError("bad_request", f"{what} {why}")
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        value = _plain(value)
+    if depth > 0 and isinstance(value, Mapping | list | tuple):
+        for inner in value.values() if isinstance(value, Mapping) else value:
+            refuse_long_integers(inner, what, depth - 1)
 
 
 def encode_fields(data: Mapping[str, Any]) -> Fields:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Literal, SupportsFloat, TypedDict
 
-from ._codec import Data
+from ._codec import Data, refuse_long_integers
 from ._errors import in_ms
 
 Duration = float | timedelta
@@ -126,6 +126,8 @@ def job_fields(payload: Any, options: Mapping[str, Any], kind: type = JobOptions
         del fields["priority"]
     if "deadline_ms" in fields:
         fields["deadline_ms"] = whole_ms(options["deadline_ms"], "deadline_ms")
+    if "meta" in fields:
+        refuse_long_integers(fields["meta"], "meta")
     return {**fields, "payload": payload}
 
 

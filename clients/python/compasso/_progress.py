@@ -6,14 +6,13 @@ from collections import deque
 from typing import Any
 
 from ._calls import Brokers, Call
-from ._codec import Data, Fields, decode, encode
+from ._codec import DEEPEST, Data, Fields, decode, encode, refuse_long_integers
 from ._errors import CallError
 from ._flag import Flag
 from ._loop import Timer
 
 PAUSE_SECONDS = 1
 MOST_BYTES = 1024
-DEEPEST = 6
 
 
 class Progress:
@@ -60,6 +59,7 @@ class Progress:
 def plain_progress(value: Any) -> Any:
     """Returns the value as the servers will get it. Raises CallError if they would refuse it."""
     plain = _as_json(decode(encode(value, "the progress")), DEEPEST)
+    refuse_long_integers(plain, "the progress")
     if (size := len(json.dumps(plain, ensure_ascii=False, separators=(",", ":")).encode())) > MOST_BYTES:
         raise CallError("too_large", f"the progress must have at most {MOST_BYTES} bytes as JSON, got {size}")
     return plain

@@ -12,7 +12,7 @@ from gate import Gate
 from support import LIMIT_MS, LIMIT_SECONDS, Case
 from support_aio import until
 
-from compasso import Client, Job, JobError, NewJob, aio
+from compasso import CallError, Client, Job, JobError, NewJob, aio
 
 
 class Handle(Case):
@@ -56,6 +56,14 @@ class Handle(Case):
             [len(whole.pop("payload")), whole.pop("key"), whole.pop("meta")], [300_000, "ana", {"link": "secret"}]
         )
         self.assertEqual(json.loads(json.dumps(statuses)), [whole] * 3)
+
+    def test_an_integer_that_meta_or_progress_would_round_is_refused(self) -> None:
+        queue, rounded = self.queue(attempts=1), r"integer beyond 2\^53.*; send it as text"
+        with self.assertRaisesRegex(CallError, f"meta .*{rounded}"):
+            queue.add(1, meta={"ids": (1, {"user": -(2**53) - 1})})
+        job = queue.add(1, meta={"largest": 2**53 - 1, "float": 2.0**60})
+        queue.work(lambda job: job.progress([2**53 + 1]))
+        self.assertRaisesRegex(CallError, f"progress .*{rounded}", self.result, job.n)
 
     def test_the_default_context_of_decimal_applies_to_every_job(self) -> None:
         queue = self.queue()

@@ -6,7 +6,7 @@
 
 import { types } from 'node:util'
 import { recogniseInCopies } from '../../platform/base/copies.ts'
-import { capture } from '../../protocol/capture.ts'
+import { capturePlain } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { ErrorDetails } from '../../protocol/job-error.ts'
@@ -378,7 +378,9 @@ export function failureOf(thrown: unknown): { error: string; final?: true | unde
 }
 
 const followUpOf = (channel: string, payload: unknown, options: SendOptions): FollowUp =>
-  Object.assign(capture({ channel, ...jobFieldsOf(options) }) as Data, { payload: captureValue(payload, 'payload') })
+  Object.assign(capturePlain({ channel, ...jobFieldsOf(options) }) as Data, {
+    payload: captureValue(payload, 'payload'),
+  })
 
 /**
  * Returns the options of `job.send` without those that it ignores.

@@ -3,7 +3,7 @@
  * afterwards. `partsOf` divides a list of such jobs into *parts*, each of which fits into one `enqueue` request, and
  * `addPart` sends one part. The servers store a part completely or not at all.
  */
-import { capture } from '../../protocol/capture.ts'
+import { capturePlain } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Encoded, encodeExactly } from '../../protocol/msgpack/codec.ts'
@@ -36,7 +36,7 @@ export function pack(payload: unknown, options: SendOptions, path = '', trace: C
   let bytes = JOB_OVERHEAD_BYTES + encoded.length
   for (const name in fields) {
     if (fields[name] === undefined) continue
-    fields[name] = capture(fields[name], path + name)
+    fields[name] = capturePlain(fields[name], path + name)
     bytes += name.length + encodeExactly(fields[name]).length
   }
   // The trace's size is not counted, so that tracing does not change how a list is divided. If a part turns out to be

@@ -1,7 +1,7 @@
 /** Reads the payloads in JSON that people and programs send. */
 import { type Data, isMap } from '../envelope.ts'
 import { quote, type Refusal, refuse } from '../errors.ts'
-import { IN_REQUESTS, placesOf, within } from '../payload/fields.ts'
+import { IN_REQUESTS, META_IN_REQUESTS, type PayloadField, placesOf, within } from '../payload/fields.ts'
 import { BadPayload, Payload } from '../payload/payload.ts'
 import { membersAt, nextToken, restorePayloads, valueAt } from '../payload/text.ts'
 import { PayloadError, packJson, wasDoubtful } from './from-json.ts'
@@ -44,7 +44,7 @@ export const hasPayloads = (service: string, data: unknown): data is Data =>
  * Replaces the payloads in the data of a request by exact ones.
  * @param json the text that `JSON.parse` has made the data of
  * @param holder where the text has the object whose `field` is the data; without it, the whole text is the data
- * @returns why one cannot be a payload, or null
+ * @returns why one cannot be a payload, or why a `meta` would change, or null
  */
 export function makeExact(
   service: string,
@@ -53,10 +53,13 @@ export function makeExact(
   holder?: { start: number; field: string },
 ): Refusal | null {
   if (!hasPayloads(service, data)) return null
-  const places = placesOf(IN_REQUESTS, service)
+  const restore = (places: readonly PayloadField[], read: (json: string, field: string) => unknown): void =>
+    holder === undefined
+      ? restorePayloads(data, json, nextToken(json, 0), places, read)
+      : restorePayloads({ [holder.field]: data }, json, holder.start, [within(holder.field, places)], read)
   try {
-    if (holder === undefined) restorePayloads(data, json, nextToken(json, 0), places, fromValidJson)
-    else restorePayloads({ [holder.field]: data }, json, holder.start, [within(holder.field, places)], fromValidJson)
+    restore(placesOf(IN_REQUESTS, service), fromValidJson)
+    if (hasLongNumber(data)) restore(placesOf(META_IN_REQUESTS, service), parseMeta)
     return null
   } catch (error) {
     if (error instanceof PayloadError) return refuse(error.code, error.message)
@@ -95,6 +98,19 @@ function isChanged(token: string): boolean {
   const number = Number(token)
   if (!Number.isFinite(number)) return true
   return /^-?\d+$/.test(token) && String(number) !== token && BigInt(number) !== BigInt(token)
+}
+
+/** The numbers of a job's `meta` are stored as floats. @returns why that would change its JSON, or null */
+export function findRoundedMeta(json: string, field = 'meta'): string | null {
+  const changed = json.match(TEXT_OR_NUMBER)?.find(isChanged)
+  if (changed === undefined) return null
+  return `${field} has a number beyond 2^53, which would be rounded: ${quote(changed)}; send it as text`
+}
+
+function parseMeta(json: string, field: string): unknown {
+  const rounded = findRoundedMeta(json, field)
+  if (rounded !== null) throw new PayloadError(rounded)
+  return JSON.parse(json)
 }
 
 /**

@@ -187,6 +187,30 @@ test('HTTP names what is wrong with a payload', async () => {
   assert.equal(refusal.description, 'payload has an integer that does not fit into 64 bits: "18446744073709551616"')
 })
 
+test('every way in refuses an integer that a meta would round', async () => {
+  const [id, rounded] = ['3544790567247868102', /meta.* beyond 2\^53.*; send it as text/]
+  const job = `"payload":1,"meta":{"ids":[${id}]}`
+  const queue = client.queue('metas')
+  await client.call('queue.set', { queue: 'metas' })
+  await assert.rejects(queue.add(1, { meta: { ids: [BigInt(id)] } }), rounded)
+  await assert.rejects(queue.addMany([{ payload: 1, meta: { ids: [BigInt(id)] } }]), rounded)
+  const sender = client.queue('senders')
+  await client.call('queue.set', { queue: 'senders', attempts: 1 })
+  const worker = sender.work((job) => job.sendTo(queue, 1, { meta: { id: BigInt(id) } }))
+  await assert.rejects((await sender.add(1)).result(), rounded)
+  await worker.stop()
+  assert.match(await rpc('enqueue', `{"channel":"metas",${job}}`), rounded)
+  assert.match(await rpc('enqueue', `{"channel":"metas","jobs":[{"payload":${id}},{${job}}]}`), rounded)
+  assert.match(String(await exchange(`{"service":"enqueue","data":{"channel":"metas",${job}}}`)), rounded)
+  assert.match((await compasso(['enqueue', 'metas', '1', '--meta', `{"id":${id}}`], env)).errors, rounded)
+  assert.match((await compasso(['call', 'enqueue', 'metas', '1', `meta={"id":${id}}`], env)).errors, rounded)
+  assert.deepEqual((await client.call('history', { channel: 'metas' })).items, [])
+
+  const meta = { float: 2 ** 60, text: id }
+  const { n } = JSON.parse(await rpc('enqueue', JSON.stringify({ channel: 'metas', payload: 1, meta }))).result
+  assert.deepEqual((await queue.get(n))!.meta, meta)
+})
+
 test("a plug-in's field is no payload, even in a service called enqueue", async (t) => {
   const folder = temporaryFolder(t)
   writeFileSync(join(folder, 'enqueue.mjs'), PLUGIN)

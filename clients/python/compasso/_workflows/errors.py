@@ -5,13 +5,12 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from .._codec import Data, decode, encode
+from .._codec import DEEPEST, LARGEST_EXACT, Data, decode, encode
 from .._errors import CallError, FinalStepError, WorkError, ungrouped
-from .._progress import DEEPEST, MOST_BYTES
+from .._progress import MOST_BYTES
 
 # The causes of an error may form a cycle.
 DEEPEST_CAUSE = 8
-LARGEST_EXACT = 2**53 - 1
 # The servers escape these too.
 ESCAPED = re.compile(r"[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 

@@ -6,6 +6,7 @@ import { CallError } from '../../../client/error.ts'
 import { type Data, isMap, parseJson } from '../../../protocol/envelope.ts'
 import { type ExtensionOptions, SENDER_EXTENSIONS } from '../../../protocol/job-fields.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { findRoundedMeta } from '../../../protocol/msgpack/json-input.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { readTime } from '../../../protocol/time.ts'
 import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
@@ -99,8 +100,10 @@ function readDue(text: string): Date {
 
 function readMeta(text: string): Data {
   const meta = parseJson(text)
-  if (isMap(meta)) return meta
-  throw new InvalidArgumentError(`it must be a JSON object, such as '{"trace": "4bf9"}'.`)
+  if (!isMap(meta)) throw new InvalidArgumentError(`it must be a JSON object, such as '{"trace": "4bf9"}'.`)
+  const rounded = findRoundedMeta(text, 'it')
+  if (rounded !== null) throw new InvalidArgumentError(`${rounded}.`)
+  return meta
 }
 
 async function enqueue(channel: string, typed: string | undefined, options: Options): Promise<void> {
