@@ -74,6 +74,7 @@ describe('without the Lab', { skip: hasNoBrowser() }, () => {
     await page.getByText('run.json is not a run of the simulator').waitFor()
     await page.getByRole('button', { name: 'Play a sample run' }).click()
     await page.getByText(/Seed \d+ \(crashes\): every promise was kept/).waitFor()
+    assert.equal(await page.locator('.mark text').textContent(), 'server 3: loses power')
     await drop(readFileSync(good, 'utf8'))
     await page.getByText(/Seed 7 .* every promise was kept/).waitFor()
     assert.ok((await page.locator('.flight').count()) > 10)

@@ -109,6 +109,15 @@ test('History has words for every refusal, and takes no line of the cluster for 
   }
 })
 
+test("History shows a job's payload on a phone too", { skip }, async (t) => {
+  await client.call('queue.set', { queue: 'bills' })
+  await client.call('enqueue', { channel: 'bills', payload: { bill: 1041 } })
+  const { n } = await waitFor(() => linesIn('publications').find(({ channel }) => channel === 'bills'), 'the job')
+  const page = await openConsole(t, browser, cluster, `history/${n}`, { viewport: { width: 390, height: 844 } })
+  await shows(page, '.past-lines', 'a message in #bills')
+  assert.match(await page.innerText('.past-lines'), /\{"bill":1041\}/)
+})
+
 test('Clocks lists the servers by rank, in whatever order the console has found them', { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'messages')
   await page.evaluate(`import('/page/live.js').then(({ status }) => {

@@ -1,13 +1,13 @@
 /** Opens a file that the simulator wrote, when it is chosen or dropped anywhere on the page. */
 import { signal } from '@preact/signals'
-import type { Recording } from '../../../protocol/console/recording.ts'
+import type { Moment, Recording } from '../../../protocol/console/recording.ts'
 import { request } from '../api.ts'
 import { linkTo } from '../route.ts'
 
 const FORMAT: Recording['format'] = 'compasso-simulation-1'
 
-/** `recording` is null if the file is something else. */
-export const opened = signal<{ name: string; recording: Recording | null } | null>(null)
+/** `recording` is null if the file is something else. `first` is the moment to show first. */
+export const opened = signal<{ name: string; recording: Recording | null; first?: Moment | undefined } | null>(null)
 
 export async function openRecording(file: File | undefined): Promise<void> {
   if (file === undefined) return
@@ -23,7 +23,9 @@ export async function openRecording(file: File | undefined): Promise<void> {
 export async function openSample(): Promise<void> {
   // The page's header says so if the console does not answer.
   const recording = await request<Recording>('/page/course/sample-run.json').catch(() => null)
-  if (recording !== null) opened.value = { name: 'sample-run.json', recording }
+  if (recording === null) return
+  const crash = recording.moments.find(({ text }) => text === 'loses power')
+  opened.value = { name: 'sample-run.json', recording, first: crash }
 }
 
 export function acceptDroppedFiles(): void {

@@ -16,21 +16,24 @@ const MARK_LETTERS = 40
 const COMMAND = 'npm run sim -- --seed 7 --trace run.json'
 
 export function Simulator() {
-  const { name, recording } = opened.value ?? {}
+  const { name, recording, first } = opened.value ?? {}
   return (
     <>
       <h1>{t('Play a simulated run', 'Reproduza uma simulação')}</h1>
       <p class="lead">
         {t(
-          'The simulator puts a whole cluster through crashes and lost messages, in virtual time. In a checkout, record a run with',
-          'O simulador submete um cluster inteiro a quedas e mensagens perdidas, em tempo virtual. Em um clone, grave uma execução com',
-        )}{' '}
-        <code class="command">{COMMAND}</code>
+          'The simulator puts a whole cluster through crashes and lost messages, in virtual time.',
+          'O simulador submete um cluster inteiro a quedas e mensagens perdidas, em tempo virtual.',
+        )}
       </p>
-      <p>
+      <p class="sample-run">
         <button type="button" onClick={openSample}>
           {t('Play a sample run, in which a server crashes', 'Reproduzir um exemplo, em que um servidor cai')}
         </button>
+      </p>
+      <p class="lead">
+        {t('In a checkout, record a run of your own with', 'Em um clone, grave a sua própria execução com')}{' '}
+        <code class="command">{COMMAND}</code>
       </p>
       <label class={`drop ${recording ? '' : 'empty'}`}>
         <input
@@ -54,18 +57,18 @@ export function Simulator() {
           )}
         </p>
       )}
-      {recording && <Run key={recording} {...recording} />}
+      {recording && <Run key={recording} {...recording} first={first} />}
     </>
   )
 }
 
-const timeOf = (at: number): string => `${number(at / 1000, 3)} s`
+const timeOf = (at: number): string => `${number(at / 1000, 3)}\u00a0s`
 
-function Run({ seed, profile, records, moments }: Recording) {
+function Run({ seed, profile, records, moments, first }: Recording & { first: Moment | undefined }) {
   const broken = moments.find(({ isBroken }) => isBroken)
   /** A moment, or just a place between two records. */
   const [place, setPlace] = useState<Moment | { after: number }>(
-    () => broken ?? { after: records.findIndex(({ kind }) => kind === 'ordered') + 1 },
+    () => broken ?? first ?? { after: records.findIndex(({ kind }) => kind === 'ordered') + 1 },
   )
   const moment = 'text' in place ? place : undefined
   const after = Math.min(records.length, Math.max(1, place.after))
