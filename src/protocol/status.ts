@@ -61,8 +61,8 @@ export type ServerStatus = Partial<DiskStatus> &
     base?: SnapshotReport
     /** The caps that are at least half full, if the request has `caps`. */
     caps?: CapUse[]
-    /** For each queue in the request's `workers_of`, the workers that wait for a job at this server. */
-    waitingWorkers?: string[][]
+    /** For each queue in the request's `workers_of`, the workers that have a job, or wait for one at this server. */
+    presentWorkers?: string[][]
     /** Only a member has this. */
     rules?: RulesStatus | undefined
   }

@@ -59,7 +59,7 @@ import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { answerTool, type Tools } from './peers/tools.ts'
 import { checkBeginning } from './queues/beginning.ts'
-import { idleWorkersOf } from './queues/idle-workers.ts'
+import { presentWorkersOf } from './queues/idle-workers.ts'
 import { judgeOwners } from './queues/schedules/owners.ts'
 import { connectRef } from './ref/link.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
@@ -209,9 +209,9 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
       const source = capSourceOf(context, engine)
       return source === null ? [] : fillingCaps(SERVER_CAPS, source)
     },
-    idleWorkersOf(queue: string) {
+    presentWorkersOf(queue: string) {
       const state = engine?.state()
-      return state == null ? [] : idleWorkersOf(state, queue)
+      return state == null ? [] : presentWorkersOf(state, queue, time.agreed())
     },
   }
   const peers = await createPeers(context, {

@@ -47,6 +47,7 @@ export const COMMANDS: Readonly<Record<string, string>> = {
   'compasso queue drop': 'spare {job}',
   'compasso queue purge': 'spare --yes',
   'compasso schedule set': 'tick spare --every 1h',
+  'compasso schedule resume': 'tick --channel spare',
   'compasso schedule delete': 'tick --channel spare',
   'compasso queue convert': 'spare',
   'compasso queue delete': 'spare --yes',

@@ -132,6 +132,10 @@ export const peerPortsOf = ({ rows, credentials }: Status & { credentials: Autho
     .sort((a, b) => Number(isServing(b)) - Number(isServing(a)) || b.status!.position - a.status!.position)
     .map(({ endpoint }) => ({ url: endpoint!.peer, port: 'peers', credentials }))
 
+/** The peer ports of all servers, with null for each that has not answered. */
+export const allPeerPorts = ({ rows, credentials }: Status & { credentials: Authority }): (AskTarget | null)[] =>
+  rows.map(({ status, endpoint }) => status && { url: endpoint!.peer, port: 'peers', credentials })
+
 /** The highest position of any server. */
 export const furthest = (rows: readonly Row[]): number =>
   Math.max(0, ...rows.map(({ status }) => status?.position ?? 0))

@@ -1,15 +1,16 @@
 /** The part of `compasso verify` for servers whose folders are on other hosts. It compares their checksums. */
+
 import { SKIPPED } from '../../core/records/lines.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { servers as named } from '../../platform/logger/phrases.ts'
 import type { AskTarget } from '../../platform/net/ask.ts'
 import { compareChecksums } from '../../platform/net/comparison.ts'
 import type { Difference } from '../../protocol/console/live.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import { isStarting } from '../../protocol/status.ts'
 import { createApplication, NO_HOST, withInternal } from '../../services/index.ts'
 import { readFolders } from '../../store/files/server-folders.ts'
 import { type Row, readStatus } from '../cluster/status.ts'
-import { showBytes } from './storage/amounts.ts'
 
 /** `bytes` is the length that the live files of all `compared` ranks have. `unchecked` says what is left out. */
 export type HostsReport = { compared: number[]; bytes: number; problems: string[]; unchecked: string[] }

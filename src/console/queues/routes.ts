@@ -62,7 +62,8 @@ export function addQueueRoutes(
     const reading = await read(request, query.queue)
     if (!named.has(reading)) named.set(reading, withAmqpNames(reading, declarations))
     const overview = overviewOf({ ...reading, queues: await named.get(reading)! }, await recording!.recorder, query)
-    return { ...overview, queues: await completeWorkers(overview.queues) }
+    const [queues, worst] = await Promise.all([completeWorkers(overview.queues), completeWorkers(overview.worst)])
+    return { ...overview, queues, worst }
   })
   // The schedules link to a queue of their channel, by preference to that of the same name.
   http.get('/queues/of', async (request) => {

@@ -1,4 +1,5 @@
 /** Installs a backup in an empty data directory (E5). */
+
 import { existsSync, readdirSync } from 'node:fs'
 import { lchown, lstat, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, join, relative, sep } from 'node:path'
@@ -13,8 +14,8 @@ import { type ClientKey, KEY_FOLDERS } from '../../platform/keys/client-keys.ts'
 import { clusterKeyFile } from '../../platform/keys/cluster-key.ts'
 import { FORMER_SECRETS } from '../../platform/keys/former-secrets.ts'
 import { ignoreClusterKey, ignoreInGit } from '../../platform/keys/git.ts'
-import { megabytes } from '../../platform/logger/phrases.ts'
 import { KEEP_IT } from '../../protocol/advice.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import { archiveFolder } from '../../store/archive/paths.ts'
 import {
   BUILTIN_CHECKPOINT_FILE,
@@ -59,7 +60,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions): Pr
     await copyFiles(backup, staging, options.stage)
     return backup
   }
-  return (await lockAndInstall(options, fill, `; the backup takes ${megabytes(sizeOf(backup.files))}`)).keys
+  return (await lockAndInstall(options, fill, `; the backup takes ${showBytes(sizeOf(backup.files))}`)).keys
 }
 
 /** It needs room for one copy of the archive. @throws as `restoreBackup` */

@@ -7,7 +7,7 @@ import { syncPath } from '../../platform/disk/atomic.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import { lockDirectory } from '../../platform/disk/lock.ts'
 import { ignoreInGit } from '../../platform/keys/git.ts'
-import { megabytes } from '../../platform/logger/phrases.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import type { Inventory } from '../../server/storage/inventory.ts'
 import { assemble, wantedFile } from '../../store/files/assemble.ts'
 import { type Attempts, beginAttempts, type CopyOptions, copyFromAny, leaveMark, planBackup } from './attempts.ts'
@@ -78,7 +78,7 @@ async function copyAndCommit(run: Run): Promise<Copy> {
     if (!isFull(error as Error)) throw error
     // The error may have come just after the new backup.json got its name.
     await shrinkTo(folder, (await openOld(folder))?.files ?? [])
-    throw new StartError(`the disk of ${folder} is full; the backup takes ${megabytes(sizeOf(run.wanted))}`)
+    throw new StartError(`the disk of ${folder} is full; the backup takes ${showBytes(sizeOf(run.wanted))}`)
   }
 }
 

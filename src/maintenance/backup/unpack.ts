@@ -2,13 +2,14 @@
  * Reads a backup that is one file: a tar archive of a backup's folder. One pass checks every byte, so the archive may
  * come through a pipe. As with `tar`, a later entry replaces an earlier one of its name.
  */
+
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ParsedTarEntry, TarHeader } from 'modern-tar'
 import { BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { readSpace } from '../../platform/disk/space.ts'
-import { megabytes } from '../../platform/logger/phrases.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { Stage } from './check.ts'
 import { isEarlier } from './earlier.ts'
@@ -47,7 +48,7 @@ export async function readArchive({ name, bytes }: Archive, stage: Stage, target
       }
       const isHeld = file.endsWith('.json')
       if (isHeld) heldBytes += size
-      if (heldBytes > MAX_HELD_BYTES) throw damaged(name, `${path} has ${megabytes(size)}, which is too much`)
+      if (heldBytes > MAX_HELD_BYTES) throw damaged(name, `${path} has ${showBytes(size)}, which is too much`)
       const advance = stage(`${target === undefined ? 'checking' : 'restoring'} ${file}:`, size)
       const [sums, parts] = [new BlockSums(), [] as Uint8Array[]]
       const isWritten = target !== undefined && file !== HEAD_FILE
@@ -110,7 +111,7 @@ async function* writing({ header, body }: ParsedTarEntry, folder: string, name: 
     const { free, total } = await readSpace(folder)
     // Some file systems state no size at all.
     if (total > 0 && size > free)
-      throw new StartError(`${path} takes ${megabytes(size)}, and the data's disk has ${megabytes(free)} free`)
+      throw new StartError(`${path} takes ${showBytes(size)}, and the data's disk has ${showBytes(free)} free`)
     for await (const part of body) {
       await file.appendFile(part)
       yield part

@@ -1,4 +1,5 @@
 /** The steps of a salvage. README.md has the invariants. */
+
 import {
   closeSync,
   copyFileSync,
@@ -19,9 +20,9 @@ import { isFull } from '../../platform/disk/full.ts'
 import { type DirectoryLock, lockDirectory } from '../../platform/disk/lock.ts'
 import { serverFolders } from '../../platform/disk/marks.ts'
 import { readSpace } from '../../platform/disk/space.ts'
-import { megabytes } from '../../platform/logger/phrases.ts'
 import { notedPeers } from '../../platform/process/peers-note.ts'
 import { KEEP_IT, START_EMPTY } from '../../protocol/advice.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import type { Application } from '../../protocol/service.ts'
 import { loadState, stateFile } from '../../ref/state-file.ts'
 import type { State } from '../../services/index.ts'
@@ -179,7 +180,7 @@ async function lackOfSpace(dataDir: string, { parts, stateFile: state, stored }:
   const needed = copied.reduce((sum, { path }) => sum + sizeOf(path), Math.max(STATE_BYTES, state?.size ?? 0))
   const { free } = await readSpace(dataDir)
   return new StartError(
-    `the disk of ${dataDir} is full: the salvage needs about ${megabytes(needed)}, and ${megabytes(free)} are free — ` +
+    `the disk of ${dataDir} is full: the salvage needs about ${showBytes(needed)}, and ${showBytes(free)} are free — ` +
       'free or add space, or copy the folder to a larger disk, and run this again',
   )
 }

@@ -8,6 +8,8 @@ import { join, resolve } from 'node:path'
 const LONGEST_PATH = 100
 /** How long to wait for a holder's name. A stopped process never answers. */
 const INTRODUCTION_MS = 300
+/** Stands for a holder that is paused or stuck, and so does not say who it is. */
+export const SILENT_HOLDER = 'not answering'
 
 export type Listener = { close(): Promise<void> }
 
@@ -46,7 +48,7 @@ function askAt(path: string): Promise<Answer> {
       connection.destroy()
       done(answer)
     }
-    connection.setTimeout(INTRODUCTION_MS, () => finish({ state: 'listening', holder: 'not answering' }))
+    connection.setTimeout(INTRODUCTION_MS, () => finish({ state: 'listening', holder: SILENT_HOLDER }))
     connection.on('data', (bytes: Buffer) => {
       text += bytes.toString('latin1')
     })

@@ -5,25 +5,13 @@
  */
 
 import type { LogLevel, Sentence } from '../../protocol/console/summary.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import type { FaultKind } from '../../protocol/faults.ts'
 import { describeRules } from '../../protocol/levels.ts'
 import type { Cause } from '../../protocol/log-messages.ts'
 import { escapeControls } from '../text/controls.ts'
 import type { LogRecord, LogRecordOf } from './phrases.ts'
-import {
-  are,
-  byMessage,
-  count,
-  cut,
-  formatPlainly,
-  isList,
-  listed,
-  megabytes,
-  more,
-  saying,
-  seconds,
-  servers,
-} from './phrases.ts'
+import { are, byMessage, count, cut, formatPlainly, isList, listed, more, saying, seconds, servers } from './phrases.ts'
 import { RoutineFormatter } from './routine-formatter.ts'
 
 /** Between two lines about replicated events, ms. */
@@ -188,7 +176,7 @@ export class LogFormatter {
     'switched to a cut': ({ cut, position, bytes }) => {
       if (cut <= this.#cut) return []
       this.#cut = cut
-      return `compaction ${cut} is agreed: the files keep ${megabytes(bytes)} up to position ${position}`
+      return `compaction ${cut} is agreed: the files keep ${showBytes(bytes)} up to position ${position}`
     },
     'rebased on a cut': ({ rank, cut, position }) =>
       `server ${rank} was too far behind, and has installed the snapshot of compaction ${cut} at position ${position}`,

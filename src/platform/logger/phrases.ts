@@ -35,7 +35,6 @@ export function byMessage<Line>(formatters: { [M in LogMessage]?: Formatter<LogR
 export const isList = (value: unknown): value is number[] => Array.isArray(value) && value.length > 0
 export const are = (ranks: readonly number[]): string => (ranks.length === 1 ? 'is' : 'are')
 export const seconds = (ms: number): string => `${(Math.abs(ms) / 1000).toFixed(1)} s`
-export const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`
 
 export const count = (number: unknown, what: string, plural = `${what}s`): string =>
   `${Number(number).toLocaleString('en')} ${number === 1 ? what : plural}`

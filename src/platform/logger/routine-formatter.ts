@@ -2,19 +2,9 @@
  * The sentences about the routine work of one process. They are shown if the process has a log of its own, as in a
  * container. The common log of `npm start` leaves them out.
  */
+import { showBytes } from '../../protocol/display/files.ts'
 import { withoutTryAgain } from '../../protocol/errors.ts'
-import {
-  byMessage,
-  count,
-  cut,
-  type LogRecordOf,
-  listed,
-  megabytes,
-  more,
-  saying,
-  seconds,
-  servers,
-} from './phrases.ts'
+import { byMessage, count, cut, type LogRecordOf, listed, more, saying, seconds, servers } from './phrases.ts'
 
 /** Counts are summed up for this long, ms. */
 const SUM_MS = 15_000
@@ -64,7 +54,7 @@ export class RoutineFormatter {
     'view without this server': ({ view }) => `view ${view} does not have this server, which catches up to join`,
     'built a cut': ({ cut, position, ms }) =>
       `built the snapshot of compaction ${cut} at position ${position} in ${seconds(ms)}`,
-    'fetched a cut': ({ cut, bytes, ms }) => `fetched ${megabytes(bytes)} of compaction ${cut} in ${seconds(ms)}`,
+    'fetched a cut': ({ cut, bytes, ms }) => `fetched ${showBytes(bytes)} of compaction ${cut} in ${seconds(ms)}`,
     'new coordinator': ({ coordinator }) => {
       if (coordinator === this.#coordinator) return []
       this.#coordinator = coordinator

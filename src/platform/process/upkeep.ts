@@ -4,7 +4,7 @@ import { BUILT_IN_POLICY, type RetentionPolicy } from '../../protocol/storage.ts
 import type { StorageReport } from '../../protocol/storage-tools.ts'
 import { count } from '../logger/phrases.ts'
 
-const UNITS = { d: 'day', h: 'hour', min: 'minute' }
+const UNITS = { d: 'day', h: 'hour', min: 'minute', s: 'second' }
 
 /** The policy of a new queue that asks for none. The default overrides the fallback. */
 export const policyOfNewQueues = ({ defaultRule, fallbackRule, historyBound }: StorageReport): RetentionPolicy | null =>
@@ -22,6 +22,6 @@ function howToBackUp(command: string): string {
 
 export function describeLastBackup({ backupAt }: StorageReport, compasso: string, now: number): string {
   if (backupAt === undefined) return `no backup has been made; ${howToBackUp(compasso)} makes one`
-  const { amount, unit } = inRoughUnit(Math.max(0, now - backupAt), ['d', 'h', 'min'])
+  const { amount, unit } = inRoughUnit(Math.max(0, now - backupAt), ['d', 'h', 'min', 's'])
   return `the last backup was made ${count(Math.floor(amount), UNITS[unit])} ago`
 }

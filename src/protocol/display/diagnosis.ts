@@ -29,7 +29,7 @@ export function fillIn(words: Words, values: Values, { language, command }: Read
     )
 }
 
-type Reported = { kind: keyof typeof OF_QUEUES; since?: number; job?: number }
+type Reported = { kind: keyof typeof OF_QUEUES; since?: number; at_least?: true; job?: number }
 
 /** The fields of a queue in the reply of `queues` that tell of troubles. */
 type TroubledQueue = {
@@ -40,6 +40,7 @@ type TroubledQueue = {
   workflow?: true
   held_by?: number
   untaken_large?: number
+  expiry_stopped?: true
 }
 
 /** `name` is the queue's name for people, and `typed` makes the arguments of a command that begin with the queue. */
@@ -63,6 +64,9 @@ export function diagnoseQueue(view: TroubledQueue, { name, typed }: QueueNaming)
   if (holder !== undefined) blockers.push({ kind: view.serial ? 'held_queue' : 'held_key', job: holder })
   if (large !== undefined) blockers.push({ kind: 'untaken_large', job: large })
   const isOfLostKey = typed([]).includes('amqp.amq.rabbitmq.lost_')
+  // A worker would take the messages of these queues away from where they belong.
+  const unserved = isOfLostKey ? 'lost_key' : view.expiry_stopped ? 'stopped_expiry' : 'no_worker'
+  const warnsOfWorkers = unserved !== 'no_worker' && troubles.some(({ kind }) => kind === 'no_worker')
   // Damaged jobs are dead too, but cannot be retried. The advice for other dead jobs follows once they are dropped.
   const hasDamaged = troubles.some(({ kind }) => kind === 'damaged_jobs')
   return [...troubles, ...blockers].map((trouble, index) => {
@@ -76,8 +80,9 @@ export function diagnoseQueue(view: TroubledQueue, { name, typed }: QueueNaming)
       // In a queue of workflows, a command would take the number for an id.
       job: () => (view.workflow ? typed([], `--number ${n}`) : typed([String(n)])),
     }
-    const row = OF_QUEUES[kind === 'no_worker' && isOfLostKey ? 'lost_key' : kind] ?? rowOfUnknown(kind)
-    const hasRemedy = !(hasDamaged && kind === 'dead_jobs')
+    const usual: Row = OF_QUEUES[kind === 'no_worker' ? unserved : kind] ?? rowOfUnknown(kind)
+    const row: Row = trouble.at_least ? { ...usual, isWatched: true } : usual
+    const hasRemedy = !(hasDamaged && kind === 'dead_jobs') && !(warnsOfWorkers && kind === 'growing_backlog')
     return { ...trouble, row, values, isReported: index < troubles.length, hasRemedy }
   })
 }
@@ -90,8 +95,12 @@ export function diagnoseSchedule(
   { reason, description }: Problem,
   channelOption: string,
 ): Diagnosis {
+  const isOfLostKey = reason === 'no_right' && description.endsWith('keys lost')
   return {
-    row: OF_SCHEDULES[reason] ?? { name: ['{description}', '{description}'], remedy: OF_SCHEDULES.late.remedy },
+    row: OF_SCHEDULES[isOfLostKey ? 'lost_key' : reason] ?? {
+      name: ['{description}', '{description}'],
+      remedy: OF_SCHEDULES.late.remedy,
+    },
     values: { description, schedule: shellArguments([schedule], channelOption), channel: shellArguments([channel]) },
   }
 }

@@ -35,6 +35,17 @@ export const OF_QUEUES = {
       'suas mensagens esperam uma chave perdida: `compasso keys lost`',
     ],
   },
+  stopped_expiry: {
+    name: ['no worker or stopped retries', 'sem worker ou com repetições paradas'],
+    found: [
+      'nobody works on this queue, and its messages do not expire into its dead-letter exchange',
+      'ninguém trabalha nesta fila, e as suas mensagens não expiram para o seu exchange de mensagens mortas',
+    ],
+    remedy: [
+      'start a worker, unless it is a retry queue; then choose its policy: `compasso amqp policies`',
+      'inicie um worker, a menos que seja uma fila de repetição; nesse caso, escolha a sua política: `compasso amqp policies`',
+    ],
+  },
   untaken_job: {
     name: ['untaken job', 'tarefa ignorada'],
     found: ['idle workers leave a ready job untaken', 'workers ociosos deixam de pegar uma tarefa pronta'],
@@ -42,7 +53,7 @@ export const OF_QUEUES = {
     isWatched: true,
   },
   untaken_large: {
-    name: ['large job {n} needs an up-to-date worker', 'a tarefa grande {n} precisa de um worker atualizado'],
+    name: ['no worker takes large job {n}', 'nenhum worker pega a tarefa grande {n}'],
     found: [
       'no worker takes large job {n} of queue {name}; a take without large cannot pass it',
       'nenhum worker pega a tarefa grande {n} da fila {name}; um pedido sem large não passa por ela',
@@ -155,8 +166,16 @@ export const OF_SCHEDULES = {
       'está parado, porque a sua chave ou o seu usuário não existe mais ou perdeu o direito de enviar',
     ],
     remedy: [
-      '`compasso schedule delete {schedule}`, or the same with resume to take it over',
-      '`compasso schedule delete {schedule}`, ou o mesmo com resume para assumi-lo',
+      '`compasso schedule resume {schedule}` takes it over; or the same with delete',
+      '`compasso schedule resume {schedule}` assume o agendamento; ou o mesmo com delete',
+    ],
+  },
+  /** Nobody can take over from a key that may only be missing from one server's list. */
+  lost_key: {
+    name: ['{description}', 'está parado, porque a sua chave não está na lista de chaves de um servidor'],
+    remedy: [
+      'adopt or remove its key, which this lists: `compasso keys lost`',
+      'adote ou remova a sua chave, que isto lista: `compasso keys lost`',
     ],
   },
   unreadable: {

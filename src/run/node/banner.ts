@@ -8,6 +8,7 @@ import type { Logger } from '../../platform/logger/logger.ts'
 import { askStorage } from '../../platform/net/ask-storage.ts'
 import { listenerRow, managementUrl } from '../../platform/process/banner.ts'
 import { describeLastBackup, KEPT_FOR_A_WEEK, KEPT_FOR_EVER, policyOfNewQueues } from '../../platform/process/upkeep.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import { isLimit } from '../../protocol/storage.ts'
 
 /** A command in a container has the node's variables already. */
@@ -42,6 +43,6 @@ export async function logUpkeep(config: Config, { credentials }: ClusterKey, log
   const policy = policyOfNewQueues(report)
   const kept = !isLimit(policy) ? KEPT_FOR_EVER : policy.builtIn ? KEPT_FOR_A_WEEK : 'finished jobs expire'
   const retention = `${kept}; ${compasso} keep lists the retention policies`
-  const disk = `the disk has ${(report.freeBytes / 1e9).toFixed(1)} GB free`
+  const disk = `the disk has ${showBytes(report.freeBytes)} free`
   logger.tell('info', 'in plain words', { lines: [disk, retention, describeLastBackup(report, compasso, Date.now())] })
 }

@@ -4,7 +4,8 @@
  */
 
 import { levelOf } from '../../platform/logger/formatter.ts'
-import { byMessage, count, type LogRecord, megabytes } from '../../platform/logger/phrases.ts'
+import { byMessage, count, type LogRecord } from '../../platform/logger/phrases.ts'
+import { showBytes } from '../../protocol/display/files.ts'
 import type { LogMessage } from '../../protocol/log-messages.ts'
 import type { Output } from '../launcher/output.ts'
 
@@ -44,7 +45,7 @@ export function asSingleNode(output: Output): Output {
     'the listener is active': ({ queues }) => `the listener is active, with ${count(queues, 'queue')}`,
     'began an erasure': ({ erasure, kind }) =>
       `erasure ${erasure} has begun: no read returns the lines of that ${kind}`,
-    'switched to a cut': ({ bytes }) => `the files are compacted, and keep ${megabytes(bytes)} of older data`,
+    'switched to a cut': ({ bytes }) => `the files are compacted, and keep ${showBytes(bytes)} of older data`,
     'clean after an erasure': () => 'the files have no trace left of what was erased',
   })
   const isOfCluster = ({ msg, backEnd, rules }: LogRecord): boolean => {

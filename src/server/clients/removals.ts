@@ -33,7 +33,7 @@ export function auditRemovals(audit: Audit, { services }: Application, { request
       audit('channel_deleted', `${did} deleted channel ${JSON.stringify(nameOf(data.channel))}`, fields)
     else if (service === purge.name) audit('jobs_dropped', `${did} purged queue ${queue}`, fields)
     else {
-      const { size } = new Set(Array.isArray(data.jobs) ? data.jobs : [])
+      const { size } = new Set([data.jobs, data.ids].find(Array.isArray))
       audit('jobs_dropped', `${did} dropped ${size} job${size === 1 ? '' : 's'} of queue ${queue}`, fields)
     }
   }

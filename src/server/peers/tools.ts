@@ -31,7 +31,7 @@ export type FileService = (data: Data) => Promise<Data | Refusal>
 type FileServices = Record<'file' | 'line' | 'lines' | 'checksums', FileService> & {
   changes(): FileChange[]
   caps?(): CapUse[]
-  idleWorkersOf?(queue: string): string[]
+  presentWorkersOf?(queue: string): string[]
   /** Checks the public files now; see `Guard`. */
   look(limitMs: number): Promise<void> | undefined
   /** Null until the engine runs. */
@@ -105,13 +105,13 @@ async function answer(
     const base = files.storage()?.base()
     const caps = data.caps === true && !batch && files.caps?.()
     const queues = Array.isArray(data.workers_of) && !batch ? data.workers_of.slice(0, MAX_QUEUES) : null
-    const waitingWorkers = queues?.map((queue) => (typeof queue === 'string' && files.idleWorkersOf?.(queue)) || [])
+    const presentWorkers = queues?.map((queue) => (typeof queue === 'string' && files.presentWorkersOf?.(queue)) || [])
     return {
       ...tools.status(),
       ...files.disks.status(),
       ...(base && { base }),
       ...(caps && { caps }),
-      ...(waitingWorkers && { waitingWorkers }),
+      ...(presentWorkers && { presentWorkers }),
       changes: files.changes(),
     }
   }

@@ -7,12 +7,12 @@ import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { findQueue } from '../../services/queues/fields.ts'
 import { MAX_WORKERS } from '../../services/queues/jobs.ts'
-import { addWorkers } from '../../services/queues/troubles/workers.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import type { QueueView } from '../../services/queues/view.ts'
 
-/** A waiting worker asks again when its long poll is over. */
-const LISTED_MS = LIMITS.waitMs + 5000
+/** A worker that goes on asks again within this time after a job, or after a long poll. */
+const NEXT_TAKE_MS = 5000
+const LISTED_MS = LIMITS.waitMs + NEXT_TAKE_MS
 
 /** When each has asked, with the most recent one last. */
 const askedAt = new WeakMap<Queue, Map<string, number>>()
@@ -27,13 +27,24 @@ export function noteTake(state: QueueState, { queue: name, worker, wait_ms: wait
   if (workers.size > MAX_WORKERS) workers.delete(workers.keys().next().value!)
 }
 
-export function idleWorkersOf(state: QueueState, name: string): string[] {
+function idleWorkersOf(state: QueueState, name: string): string[] {
   const queue = findQueue(state, name)
   const now = performance.now()
   return [...((queue && askedAt.get(queue)) ?? [])].flatMap(([worker, at]) => (now - at < LISTED_MS ? worker : []))
 }
 
+/** The workers that wait at this server, have a lease, or have only just ended one. */
+export function presentWorkersOf(state: QueueState, name: string, now: number): string[] {
+  const queue = findQueue(state, name)
+  if (queue === undefined) return []
+  const holders = new Set([...queue.leases.values()].flatMap(({ worker, until }) => (until > now ? [worker] : [])))
+  const busy = [...queue.workers].flatMap(([worker, at]) =>
+    holders.has(worker) || now - at < NEXT_TAKE_MS ? worker : [],
+  )
+  return [...busy, ...idleWorkersOf(state, name)]
+}
+
 export function addIdleWorkers(state: QueueState, views: QueueView[]): void {
   for (const view of views)
-    view.workers = addWorkers(view.workers, idleWorkersOf(state, view.queue)).slice(0, MAX_WORKERS)
+    view.workers = [...new Set([...view.workers, ...idleWorkersOf(state, view.queue)])].sort().slice(0, MAX_WORKERS)
 }

@@ -61,6 +61,8 @@ export type Trouble = {
     | 'unconverted'
   /** When it began, in Unix ms. Except for `no_worker` and `dead_jobs`, it may have begun before the server started. */
   since?: number
+  /** Set if one of those two may have begun before `since`, too. */
+  at_least?: true
   /**
    * The first job of an old lease, the untaken job, the parked job in a deadlock, or the first damaged or diverged job.
    */

@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import amqplib, { type ConfirmChannel } from 'amqplib'
 import { connect } from '../../../src/client/client.ts'
 import { fails, succeeds } from '../../support/backup.ts'
+import { compasso } from '../../support/clients/command.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -79,6 +80,9 @@ test('a new secret loses no message, schedule or backup', async (t) => {
     assert.equal((await channel.checkQueue('bills')).messageCount, 0)
     const lost: { id: string; owns: string[] }[] = (await run('keys', 'lost')).keys
     const idOf = (name: string): string => lost.find(({ owns }) => owns.join().includes(name))!.id
+    const resumed = await compasso(['schedule', 'resume', SCHEDULE.schedule], env)
+    assert.match(resumed.out, /is not paused, but it is stopped.*keys lost/)
+    assert.match((await compasso(['doctor'], env)).out, /→ adopt or remove its key, which this lists: .*keys lost/)
     await addCron('third.key')
     await fails(['keys', 'lost', idOf('bills'), '--adopt', 'cron'], env, /nothing was adopted.*lacks the right/)
     await run('keys', 'lost', idOf('bills'), idOf('ticks'), '--adopt', 'shop')

@@ -42,7 +42,7 @@ test('Storage shows policies, compactions and erasures, but no subject, and Hist
     assert.ok(!(await (await fetch(`${consoleUrl(cluster)}/storage`)).text()).includes(ERASED))
 
     await shows('.storage-erasures tr', 'complete')
-    await shows('.storage-channels tr', /^<img src=x> #1\/ç.* KiB2.*7 days, up to 128 KiB$/)
+    await shows('.storage-channels tr', /^<img src=x> #1\/ç.* kB2.*7 days, up to 131 kB$/)
     await shows('.storage-files tr', 'publications.jsonl')
     await shows('.storage tr', /^Server 3.*compaction \d, at position/)
     await shows('.verdict', 'All servers hold the same bytes')

@@ -4,7 +4,9 @@ import { after, before, describe, test } from 'node:test'
 import amqp from 'amqplib'
 import type { Browser, Page } from 'playwright-core'
 import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
+import { checkData } from '../../../src/cli/commands/doctor/machine.ts'
 import { connect, type FullClient } from '../../../src/client/client.ts'
+import type { QueueView } from '../../../src/services/queues/view.ts'
 import { assertAccessible, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { type Nodes, planNodes, type TestNode } from '../../support/cluster/nodes.ts'
@@ -12,6 +14,11 @@ import { waitFor } from '../../support/wait.ts'
 
 /** The page begins a remedy with a capital, and the path of the command depends on the folder of the process. */
 const plain = (text: string): string => text.toLowerCase().replace(/\S*compasso /g, 'compasso ')
+
+async function workersOf({ env }: TestNode, name: string): Promise<string[]> {
+  const { queues } = JSON.parse((await compasso(['queues', '--json'], env)).out) as { queues: QueueView[] }
+  return queues.find(({ queue }) => queue === name)!.workers
+}
 
 const rowOf = (page: Page, queue: string) => page.locator('.queue-list tr', { hasText: queue })
 
@@ -87,6 +94,7 @@ describe('troubles and workers', { skip: hasNoBrowser() }, () => {
     await channel.cancel(consumerTag)
     await waitFor(async () => (await client.call('queues', { queue: 'abandoned' })).queues[0]!.done === 1, 'the ack')
     assert.match(await run('doctor'), /1 AMQP connection; 1 queue has /)
+    assert.deepEqual([(await workersOf(node, 'awaited')).length, await workersOf(node, 'abandoned')], [1, []])
     const page = await openConsole(t, browser, node, 'queues')
     await rowOf(page, 'abandoned idle').waitFor()
     await rowOf(page, 'awaited').filter({ hasNotText: 'idle' }).waitFor()
@@ -102,5 +110,28 @@ describe('troubles and workers', { skip: hasNoBrowser() }, () => {
     for (const name of ['first', 'second']) remote.queue('quiet').work({ name }, () => {})
     const page = await openConsole(t, browser, nodes[0]!, 'queues')
     await shows(page, '.queue-list tr', /quiet.*first and second/)
+    for (const one of nodes) assert.deepEqual(await workersOf(one, 'quiet'), ['first', 'second'])
+  })
+
+  test('a worker that has ended after its job leaves the list, however long the leases are', async () => {
+    await client.queue('slow').set({ leaseMs: 3_600_000 })
+    await client.queue('slow').add(1)
+    const { lease, jobs } = await client.call('queue.take', { queue: 'slow', worker: 'once' })
+    assert.deepEqual(await workersOf(node, 'slow'), ['once'])
+    await client.call('queue.finish', { queue: 'slow', lease: lease!, done: jobs.map(({ n }) => ({ n })) })
+    await waitFor(async () => (await workersOf(node, 'slow')).length === 0, 'the worker to leave', 30_000, 2000)
+  })
+
+  test('the log, doctor and status give the free space in one unit', async () => {
+    const texts = [node.log(), await run('doctor'), await run('status')]
+    const units = texts.map((text) => /[\d.]+ (\w+) (?:are )?free/.exec(text)?.[1])
+    assert.match(units.join(), /^([MGT]B),\1,\1$/)
+  })
+
+  test('doctor does not send the operator of a paused node to other ports', async (t) => {
+    process.kill(node.pid(), 'SIGSTOP')
+    t.after(() => process.kill(node.pid(), 'SIGCONT'))
+    const [finding] = await checkData(node.config, new Set())
+    assert.match(finding!.next, /resume or restart it/)
   })
 })

@@ -51,6 +51,8 @@ test('a command shows, signals and drops a workflow by its id', async () => {
   assert.match(await run(['queue', 'drop', 'orders', 'order 18', 'order 19']), /^1: .*"order 19"; nothing was changed/)
   assert.equal(await run(['queue', 'drop', 'orders', 'order 18']), '0: workflow "order 18" will not run\n')
   assert.equal((await flows.get('order 18'))!.state, 'dropped')
+  const { msg } = await waitFor(() => cluster.records().find(({ audit }) => audit === 'jobs_dropped'), 'the record')
+  assert.equal(msg, 'key all dropped 1 job of queue "orders"')
 })
 
 test('digits are an id among workflows, and a number in a plain queue, also for a key that cannot read', async () => {

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Status } from '../../../src/cli/cluster/status.ts'
-import { describeTrouble, diagnose } from '../../../src/cli/commands/queues/troubles.ts'
+import { adviseOnQueues, describeTrouble, diagnose } from '../../../src/cli/commands/queues/troubles.ts'
+import { diagnoseDisk } from '../../../src/cli/commands/status/disks.ts'
 import { adviseOnServers } from '../../../src/cli/commands/status/troubles.ts'
-import { fillIn } from '../../../src/protocol/display/diagnosis.ts'
+import { foundOf, remedyOf } from '../../../src/cli/terminal/diagnosis.ts'
+import { diagnoseSchedule, fillIn } from '../../../src/protocol/display/diagnosis.ts'
 import { OF_CLUSTER, OF_PROCESSES, OF_QUEUES, OF_SCHEDULES, type Row } from '../../../src/protocol/display/troubles.ts'
 import type { JudgedQueue } from '../../../src/services/queues/troubles/list.ts'
 
@@ -52,6 +54,30 @@ test('an age that a restart may have shortened is given as a lower bound', () =>
     diagnose(queueWith({ troubles })).map((one) => describeTrouble(one).replace(/ \d+ h$/, '')),
     ['growing backlog for at least', 'dead jobs for', 'of_a_later_version for'],
   )
+})
+
+test('so is an age that a server marks', () => {
+  const [trouble] = diagnose(queueWith({ troubles: [{ kind: 'no_worker', since: 0, at_least: true }] }))
+  assert.match(describeTrouble(trouble!), /^no worker for at least \d+ h$/)
+})
+
+test('no worker is advised for the copies of a lost key, nor without a warning for a stopped retry queue', () => {
+  const troubles = [{ kind: 'no_worker' }, { kind: 'growing_backlog' }]
+  const remediesFor = (fields: object) => adviseOnQueues([queueWith({ troubles, ...fields })])[0]!.remedies.join('\n')
+  assert.match(remediesFor({ queue: 'amqp.amq.rabbitmq.lost_mail' }), /^its messages wait for a lost key: .*lost$/)
+  assert.match(remediesFor({ expiry_stopped: true }), /^start a worker, unless it is a retry queue.* amqp policies$/)
+  assert.match(remediesFor({}), /^start a worker\nadd workers/)
+})
+
+test('a stopped schedule is first offered a way to go on, which is no resume if its key is lost', () => {
+  const remedyFor = (description: string): string =>
+    remedyOf(diagnoseSchedule({ schedule: 's', channel: 'c' }, { reason: 'no_right', description }, ''))
+  assert.match(remedyFor('its key has been removed'), /^\S*compasso\S* schedule resume s /)
+  assert.match(remedyFor("its key is not in a server's list of keys; see compasso keys lost"), /^adopt .* keys lost$/)
+})
+
+test('a disk is never said to be full in 0 minutes', () => {
+  assert.match(foundOf(diagnoseDisk(1, { diskFullInMs: 20_000 })!), /in about 1 minute$/)
 })
 
 test('status names a full disk of a server that serves', () => {

@@ -1,28 +1,28 @@
 /** What `doctor` says of a queue whose policy an upgrade has changed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { warning } from '../../../src/cli/commands/doctor/finding.ts'
-import { exceptRetryQueues, judgeChoices } from '../../../src/cli/commands/doctor/policies.ts'
+import { judgeChoices } from '../../../src/cli/commands/doctor/policies.ts'
+import { withListener } from '../../../src/platform/net/census.ts'
+import { hashedNameOf } from '../../../src/platform/text/amqp-names.ts'
+import type { AmqpOpenChoice, AmqpReport } from '../../../src/protocol/console/amqp.ts'
 
 const LETTERS = { 'x-dead-letter-exchange': 'work' }
 const RETRIES = { ...LETTERS, 'x-message-ttl': 4000 }
 
 type Arguments = Record<string, unknown>
 
-function findingsOf(earlier: Arguments, inForce: Arguments, ifAccepted: Arguments) {
-  const choice = {
-    vhost: '/',
-    queue: 'later',
-    earlier_policy: 'retry',
-    policy: null,
-    earlier_arguments: earlier,
-    arguments: inForce,
-    arguments_if_accepted: ifAccepted,
-  }
-  return judgeChoices({ total: 1, items: [choice] })
-}
+const choiceOf = (earlier: Arguments, inForce: Arguments, ifAccepted: Arguments): AmqpOpenChoice => ({
+  vhost: '/',
+  queue: 'later',
+  earlier_policy: 'retry',
+  policy: null,
+  earlier_arguments: earlier,
+  arguments: inForce,
+  arguments_if_accepted: ifAccepted,
+})
 
-const judge = (...choice: Parameters<typeof findingsOf>): string => JSON.stringify(findingsOf(...choice))
+const judge = (...choice: Parameters<typeof choiceOf>): string =>
+  JSON.stringify(judgeChoices({ total: 1, items: [choiceOf(...choice)] }))
 
 test('doctor says that a retry queue has stopped, whichever choice has the TTL', () => {
   assert.match(judge(RETRIES, LETTERS, {}), /it had x-dead-letter-exchange=\S+ x-message-ttl=4000/)
@@ -39,10 +39,14 @@ test('the remedy gives the copy of a policy another name, without which the list
   assert.match(judge(RETRIES, LETTERS, {}), /add a copy of it under another name/)
 })
 
-test('the remedy for a queue without a worker excepts retry queues only while one has stopped', () => {
-  const noWorker = warning('queues', 'queue later: no worker', 'start a worker')
-  const [excepted] = exceptRetryQueues([noWorker, ...findingsOf({}, LETTERS, RETRIES)])
-  assert.match(excepted!.next, /^start a worker, unless it is a retry queue that .* amqp policies lists$/)
-  const [unchanged] = exceptRetryQueues([noWorker, ...findingsOf({ 'x-message-ttl': 4000 }, {}, {})])
-  assert.deepEqual(unchanged, noWorker)
+test('only the queue that has stopped is marked for the commands and the console', () => {
+  const hashed = hashedNameOf({ vhost: 'shop', name: 'later' })
+  const marked = (choice: AmqpOpenChoice): string[] => {
+    const queues = ['later', 'mail', hashed].map((queue) => ({ queue, workers: [], troubles: [] }))
+    const report = { open_choices: { total: 1, items: [choice] } } as AmqpReport
+    return withListener(queues, report).flatMap(({ queue, expiry_stopped: isStopped }) => (isStopped ? queue : []))
+  }
+  assert.deepEqual(marked(choiceOf({}, LETTERS, RETRIES)), ['later'])
+  assert.deepEqual(marked({ ...choiceOf({}, LETTERS, RETRIES), vhost: 'shop' }), [hashed])
+  assert.deepEqual(marked(choiceOf({ 'x-message-ttl': 4000 }, {}, {})), [])
 })

@@ -1,14 +1,16 @@
 /** `keep` and `erase` refuse every argument that could be a mistake, before they look for a cluster. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { storageFindings } from '../../../src/cli/commands/doctor/storage.ts'
-import { readAge, readSize, showBytes, showPolicy } from '../../../src/cli/commands/storage/amounts.ts'
+import { readAge, readSize, showPolicy } from '../../../src/cli/commands/storage/amounts.ts'
 import { readKeep } from '../../../src/cli/commands/storage/keep.ts'
 import { describeReceipt } from '../../../src/cli/commands/storage/receipt.ts'
 import { fileTable } from '../../../src/cli/commands/storage/report.ts'
 import { complete } from '../../../src/cli/complete.ts'
 import { explainGuess } from '../../../src/cli/guesses.ts'
 import { createProgram } from '../../../src/cli/program.ts'
+import { showBytes } from '../../../src/protocol/display/files.ts'
 import type { ErasureReply, FileReport, StorageReport } from '../../../src/protocol/storage-tools.ts'
 
 const [HOUR, DAY] = [3_600_000, 86_400_000]

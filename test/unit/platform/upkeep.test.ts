@@ -13,3 +13,11 @@ test("a container's first backup goes to a private file on the host, and through
   ] as const)
     assert.equal(describeLastBackup({} as StorageReport, compasso, 0), `no backup has been made; ${expected} makes one`)
 })
+
+test('the age of a new backup is given in seconds', () => {
+  const after = (ms: number): string => describeLastBackup({ backupAt: 0 } as StorageReport, 'compasso', ms)
+  assert.deepEqual([20_000, 180_000].map(after), [
+    'the last backup was made 20 seconds ago',
+    'the last backup was made 3 minutes ago',
+  ])
+})

@@ -83,6 +83,36 @@ test('a job that is dead in its lease is dead since the end of that lease', () =
   assert.deepEqual(q.troubles(), [{ kind: 'dead_jobs', since: START + 1000 }])
 })
 
+test('the death in a lease that a later event has ended is dated as a lower bound', () => {
+  const q = watched({ attempts: 1, lease_ms: 1000 })
+  q.add(1)
+  q.take()
+  q.pass(60)
+  q.take()
+  assert.deepEqual(q.troubles(), [{ kind: 'dead_jobs', since: START + 60_000, at_least: true }])
+})
+
+test('a restarted server knows only a lower bound for the absence of workers without a name', () => {
+  const q = watched()
+  q.add(2)
+  q.pass(10)
+  q.finish(q.take())
+  q.pass(600)
+  assert.deepEqual(q.troubles(), [{ kind: 'no_worker', since: START + 15_000 }])
+  const restarted = createWatch(() => false)
+  restarted.look(q.bench.state.queues, q.bench.now)
+  const found = restarted.troublesOf(q.queue, q.bench.now + LOOK_MS)
+  assert.deepEqual(found, [{ kind: 'no_worker', since: q.bench.now, at_least: true }])
+})
+
+test('a queue has a worker for as long as one without a name holds a lease', () => {
+  const q = watched({ lease_ms: 32_000 })
+  q.add(2)
+  q.take()
+  q.pass(120)
+  assert.deepEqual(q.troubles(), [{ kind: 'no_worker', since: START + 30_000 }])
+})
+
 test('a backlog that grows for a minute is a trouble, and a burst is none', () => {
   const q = watched()
   assert.equal(q.pass(45, q.flow(30, 2)) + q.pass(120, q.flow(2, 2)), '')

@@ -3,10 +3,10 @@
 import type { Stage } from '../../../maintenance/backup/check.ts'
 import { type Backup, sizeOf } from '../../../maintenance/backup/format.ts'
 import { count } from '../../../platform/logger/phrases.ts'
+import { showBytes } from '../../../protocol/display/files.ts'
 import { describeLosses, unacknowledged } from '../../../protocol/losses.ts'
 import { say } from '../../terminal/output.ts'
 import { createProgress, type Progress } from '../../terminal/progress.ts'
-import { showBytes } from '../storage/amounts.ts'
 
 /** Without a terminal, progress is a line at this interval. */
 const LINE_MS = 10_000

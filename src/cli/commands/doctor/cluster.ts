@@ -8,11 +8,13 @@ import { StartError } from '../../../platform/base/start-error.ts'
 import { version } from '../../../platform/base/version.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { AskError } from '../../../platform/net/ask.ts'
+import { LISTED_CONSUMERS } from '../../../platform/net/census.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { OF_CLUSTER, OF_PROCESSES, TROUBLE_OF_STATE } from '../../../protocol/display/troubles.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { readReason } from '../../../protocol/read-reason.ts'
+import { readReport } from '../../cluster/amqp.ts'
 import { adviceForDocker, type Process, whyDown } from '../../cluster/down.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { usesLogin } from '../../cluster/login.ts'
@@ -102,11 +104,10 @@ export async function checkCluster(config: Config, present: ReadonlySet<string>)
   try {
     const answers = await checkAnswers(client, clocks)
     const isSilent = answers.every(({ state }) => state === 'wrong')
-    return [
-      ...servers,
-      ...answers,
-      ...(isSilent ? [] : [...(await checkQueues(client)), ...(await checkSchedules(client))]),
-    ]
+    if (isSilent) return [...servers, ...answers]
+    // Other checks report a listener that does not answer.
+    const report = await readReport(config, { lists: '', limit: String(LISTED_CONSUMERS) }).catch(() => null)
+    return [...servers, ...answers, ...(await checkQueues(client, report)), ...(await checkSchedules(client))]
   } finally {
     await client.close(0)
   }

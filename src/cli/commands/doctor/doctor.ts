@@ -56,7 +56,6 @@ async function examine(): Promise<{ findings: Finding[]; speaksAsNode: boolean }
   const { checkListeners } = await import('./listeners.ts')
   const { checkForeignProcesses } = await import('./strangers.ts')
   const { checkOverview } = await import('./overview.ts')
-  const { exceptRetryQueues } = await import('./policies.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
   if (config === null) return { findings: first, speaksAsNode: false }
@@ -79,7 +78,7 @@ async function examine(): Promise<{ findings: Finding[]; speaksAsNode: boolean }
     const report = ({ message }: Error): Finding[] => [wrong(name, message, `${commandName()} status`)]
     first.push(...(await check(config, present).catch(report)))
   }
-  return { findings: exceptRetryQueues(first), speaksAsNode: config.peers.length === 1 && config.logLevel !== 'debug' }
+  return { findings: first, speaksAsNode: config.peers.length === 1 && config.logLevel !== 'debug' }
 }
 
 const MARKS: Readonly<Record<State, string>> = { ok: '✓', warning: '!', wrong: '✗' }

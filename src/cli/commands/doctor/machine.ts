@@ -7,12 +7,14 @@ import { packageFile, startCommand } from '../../../platform/base/installation.t
 import { nodeProblem, REQUIRED_NODE } from '../../../platform/base/oldest-node.ts'
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/config/config.ts'
 import { holderOf } from '../../../platform/disk/lock.ts'
+import { SILENT_HOLDER } from '../../../platform/disk/lock-socket.ts'
 import { serverFolders } from '../../../platform/disk/marks.ts'
 import { readSpace } from '../../../platform/disk/space.ts'
 import { listenerVariableOf } from '../../../platform/process/open-ports.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
+import { showBytes } from '../../../protocol/display/files.ts'
 import { shellWord } from '../../../protocol/display/shell.ts'
-import { OF_CLUSTER } from '../../../protocol/display/troubles.ts'
+import { OF_CLUSTER, OF_PROCESSES } from '../../../protocol/display/troubles.ts'
 import { moveHealthPorts, tryPort } from '../../../run/launcher/checks.ts'
 import { planCluster, portsOf } from '../../../run/launcher/plan.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
@@ -43,10 +45,9 @@ export function checkConfig(): { config: Config | null; findings: Finding[] } {
   }
 }
 
-const MIB = 1 << 20
 /** Room for two journal segments of each of three servers, and for some messages. */
-const LEAST_MIB = 200
-const COMFORTABLE_MIB = 1024
+const LEAST_BYTES = 200 << 20
+const COMFORTABLE_BYTES = 1 << 30
 
 /** @param present the processes of a cluster that answer at the ports of this configuration */
 export async function checkData(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
@@ -86,6 +87,7 @@ async function describeData(
   const user = launcher === null ? 'the node' : startCommand()
   const found = `${about}, in use by ${user} (${launcher ?? node})`
   if (present.size > 0) return fine('data', found)
+  if ((launcher ?? node) === SILENT_HOLDER) return warning('data', found, remedyOf({ row: OF_PROCESSES.silent }))
   return warning('data', found, `that cluster uses other ports: set PORT_OFFSET to the value that ${user} had`)
 }
 
@@ -100,11 +102,11 @@ async function checkRights(folder: string, what: string, remedy: string): Promis
 }
 
 async function checkSpace(folder: string): Promise<Finding[]> {
-  const free = Math.floor((await readSpace(folder)).free / MIB)
-  const found = free >= 10 * 1024 ? `${Math.floor(free / 1024)} GiB are free` : `${free} MiB are free`
+  const { free } = await readSpace(folder)
+  const found = `${showBytes(free)} are free`
   const makeRoom = remedyOf({ row: OF_CLUSTER.disk_filling })
-  if (free < LEAST_MIB) return [wrong('disk', `only ${found}`, makeRoom)]
-  if (free < COMFORTABLE_MIB)
+  if (free < LEAST_BYTES) return [wrong('disk', `only ${found}`, makeRoom)]
+  if (free < COMFORTABLE_BYTES)
     return [warning('disk', `only ${found}`, `a cluster writes about 200 bytes per message; ${makeRoom}`)]
   return [fine('disk', found)]
 }

@@ -1,14 +1,12 @@
 /** The check of `doctor` that asks for a decision on each queue whose policy an upgrade has changed. */
 
 import { commandName } from '../../../platform/base/installation.ts'
+import { expiresIntoLetters, hasStoppedExpiry } from '../../../platform/net/census.ts'
 import type { AmqpOpenChoice, AmqpOpenChoices } from '../../../protocol/console/amqp.ts'
-import { OF_QUEUES } from '../../../protocol/display/troubles.ts'
-import { remedyOf } from '../../terminal/diagnosis.ts'
 import { acceptCommandOf, describeArguments, describePolicy } from '../amqp/policies.ts'
 import { type Finding, warning } from './finding.ts'
 
 const MOST_NAMED = 5
-const START_NO_WORKER = 'If it is a retry queue, start no worker for it.'
 
 export function judgeChoices({ total, items }: AmqpOpenChoices): Finding[] {
   const findings = items.slice(0, MOST_NAMED).map(judgeChoice)
@@ -34,25 +32,9 @@ function judgeChoice(choice: AmqpOpenChoice): Finding {
   return warning('policies', found.join(' '), keep, accept)
 }
 
-const expiresIntoLetters = (all: object): boolean => 'x-message-ttl' in all && 'x-dead-letter-exchange' in all
-
-/** A retry queue without its TTL looks like a queue that lacks a worker, but a worker would take the retries away. */
 function describeStop(choice: AmqpOpenChoice): string[] {
+  if (!hasStoppedExpiry(choice)) return []
   const resumes = expiresIntoLetters(choice.arguments_if_accepted)
-  if (expiresIntoLetters(choice.arguments) || !(resumes || expiresIntoLetters(choice.earlier_arguments))) return []
   const end = resumes ? 'until you accept the change' : 'now, nor after accepting the change'
-  return [`So no message expires into its dead-letter exchange ${end}. ${START_NO_WORKER}`]
-}
-
-/** The check of queues does not know which of them are retry queues, so this adds the exception to its remedy. */
-export function exceptRetryQueues(findings: readonly Finding[]): Finding[] {
-  const warnsOfRetryQueue = findings.some(({ check, found }) => check === 'policies' && found.includes(START_NO_WORKER))
-  if (!warnsOfRetryQueue) return [...findings]
-  const usual = remedyOf({ row: OF_QUEUES.no_worker })
-  const remedy = `${usual}, unless it is a retry queue that ${commandName()} amqp policies lists`
-  return findings.map((finding) => {
-    const { check, state, found, next, remedies = [next] } = finding
-    if (check !== 'queues' || state !== 'warning') return finding
-    return warning(check, found, ...remedies.map((one) => (one === usual ? remedy : one)))
-  })
+  return [`So no message expires into its dead-letter exchange ${end}. If it is a retry queue, start no worker for it.`]
 }

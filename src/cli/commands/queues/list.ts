@@ -4,10 +4,11 @@ import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { learnAmqpNames } from '../../cluster/amqp-names.ts'
-import { whyEmpty } from '../../cluster/rights.ts'
+import { ownRights, whyEmpty } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
 import { amqpNames, readableName, shownName } from '../../terminal/queue-names.ts'
@@ -19,7 +20,8 @@ const HELP = `
 retry or drop them, or for the time of "queue set --dead-keep".
 Workflows that sleep or wait are "parked"; they count as delayed, and "queue jobs --state parked" lists them.
 "oldest" is how long the next job has waited for a worker, or behind a dead job.
-"workers" were seen within a minute. Queues in trouble come first.
+"workers" counts all AMQP consumers as one. A worker that has stopped may count for half a minute more.
+Queues in trouble come first.
 "mail (shop)" is the AMQP queue mail in the virtual host shop; other commands take it as "mail --vhost shop".
 
 Examples:
@@ -34,7 +36,7 @@ export function addList(program: Command): void {
     .option('--json', 'print JSON: {"queues": […]}, by name, with all settings and troubles')
     .addHelpText('after', HELP)
     .action(async ({ json }: { json?: true }) => {
-      const list = await withClient(readTroubles)
+      const list = await withClient(readCompleted)
       if (json === true)
         return printJson({ ...list, queues: list.queues.map((view) => ({ ...view, amqp: amqpNames.get(view.queue) })) })
       const none = `there are no queues — ${commandName()} queue set NAME makes one`
@@ -64,6 +66,26 @@ export async function readTroubles(client: Client): Promise<{ queues: JudgedQueu
   const list = await readQueues(client, true)
   await learnAmqpNames(list.queues.flatMap(({ queue, channel }) => [queue, channel]))
   return { ...list, queues: list.queues as JudgedQueue[] }
+}
+
+/** Only an operator may ask the single servers and the listener. Everybody else gets the list as it is. */
+async function readCompleted(client: Client): Promise<{ queues: JudgedQueue[]; stale?: true }> {
+  const list = await readTroubles(client)
+  const config = loadConfig()
+  if (list.queues.length === 0 || config.keyFile !== null || (await ownRights(client).catch(() => ({}))) !== null)
+    return list
+  const [{ allPeerPorts, readStatus }, { askBrokers }, { readReport }, { LISTED_CONSUMERS, takeCensus }] =
+    await Promise.all([
+      import('../../cluster/status.ts'),
+      import('../../cluster/chosen.ts'),
+      import('../../cluster/amqp.ts'),
+      import('../../../platform/net/census.ts'),
+    ])
+  const [status, clusters] = await Promise.all([readStatus(config).catch(() => null), askBrokers(config, true)])
+  // With BROKER_URL alone, the usual address of ref may lead to another cluster.
+  if (!status?.rows.some((row) => clusters.some((cluster) => cluster === row.status?.cluster))) return list
+  const report = readReport(config, { lists: 'consumers', limit: String(LISTED_CONSUMERS) }).catch(() => null)
+  return { ...list, queues: await takeCensus(list.queues, allPeerPorts(status), report) }
 }
 
 export const readQueue = async (client: Client, name: string): Promise<QueueView | undefined> =>

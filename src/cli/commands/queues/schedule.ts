@@ -170,8 +170,12 @@ async function setPaused(
     throw new Failure(`there is no schedule ${quote(name)} — ${commandName()} schedules lists them`)
   const { next, last, job, owner, problem, ...settings } = found
   const reply = await client.call('schedule.set', { ...settings, paused })
-  if (json === true) printJson(reply)
-  else print(`schedule ${escapeControls(name)} is ${paused ? 'paused' : 'running'}`)
+  if (json === true) return printJson(reply)
+  // A resume takes a schedule over from a key that was removed, but not from one that is lost.
+  const after = paused || problem?.reason !== 'no_right' ? [] : await readSchedules(client, found.channel)
+  const stop = after.find((one) => one.schedule === found.schedule && one.problem?.reason === 'no_right')?.problem
+  const state = paused ? 'paused' : stop === undefined ? 'running' : `not paused, but ${stop.description}`
+  print(escapeControls(`schedule ${name} is ${state}`))
 }
 
 export async function readSchedules(client: Client, channel?: string): Promise<ScheduleView[]> {

@@ -14,5 +14,8 @@ export function diagnoseDisk(rank: number, disk: Partial<DiskStatus>): Diagnosis
     return { row: disk.diskExhausted === false ? OF_CLUSTER.disk_full : OF_CLUSTER.disk_exhausted, values: { servers } }
   if (disk.diskFullInMs === undefined) return null
   const { amount, unit } = inRoughUnit(disk.diskFullInMs, ['d', 'h', 'min'])
-  return { row: OF_CLUSTER.disk_filling, values: { servers, time: count(Math.round(amount), UNITS[unit]) } }
+  return {
+    row: OF_CLUSTER.disk_filling,
+    values: { servers, time: count(Math.max(1, Math.round(amount)), UNITS[unit]) },
+  }
 }

@@ -5,6 +5,7 @@ import type { Config } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import type { Authority } from '../../../platform/net/ask.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
+import { LISTED_CONSUMERS, takeCensus } from '../../../platform/net/census.ts'
 import {
   describeLastBackup,
   KEPT_FOR_A_WEEK,
@@ -13,16 +14,16 @@ import {
 } from '../../../platform/process/upkeep.ts'
 import type { AmqpConsumer, AmqpList } from '../../../protocol/console/amqp.ts'
 import { describeForecast } from '../../../protocol/disk.ts'
+import { showBytes } from '../../../protocol/display/files.ts'
 import { isLimit } from '../../../protocol/storage.ts'
 import type { StorageReport } from '../../../protocol/storage-tools.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
-import { LISTED_CONSUMERS, withConsumers } from '../../../services/queues/troubles/workers.ts'
 import { readReport } from '../../cluster/amqp.ts'
 import { hasLogin } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
-import { peerPortsOf, type Status } from '../../cluster/status.ts'
+import { allPeerPorts, peerPortsOf, type Status } from '../../cluster/status.ts'
 import { readTroubles } from '../queues/list.ts'
-import { showBytes, showPolicy } from '../storage/amounts.ts'
+import { showPolicy } from '../storage/amounts.ts'
 
 const LIMIT_MS = 3000
 
@@ -42,7 +43,7 @@ export async function readOverview(config: Config, status: Status & { credential
     server && askStorage({ ...server, limitMs: LIMIT_MS }, 'storage', { brief: true }).catch(() => null),
   ])
   return {
-    queues: queues && withConsumers(queues, report),
+    queues: queues && (await takeCensus(queues, allPeerPorts(status), Promise.resolve(report))),
     connections: report?.connections?.total ?? null,
     consumers: report?.consumers ?? null,
     storage: storage ?? null,

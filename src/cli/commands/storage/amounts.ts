@@ -1,6 +1,8 @@
 /** Reads and shows ages and sizes. A policy destroys data, so whatever could mean two things is refused. */
+
 import { count } from '../../../platform/logger/phrases.ts'
 import { inExactUnit, UNIT_MS } from '../../../protocol/display/durations.ts'
+import { showBytes } from '../../../protocol/display/files.ts'
 import { ageOf, type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
 import { type Refuse, readDuration, splitUnit } from '../../arguments/units.ts'
@@ -54,14 +56,6 @@ export function readSize(text: string): number {
   const bytes = Math.round(number * SIZES.get(unit)!)
   if (bytes < 1 || bytes > MOST_BYTES) throw refuse('it must be from 1B to 1000TB')
   return bytes
-}
-
-/** With three digits, in units of 1,000. */
-export function showBytes(bytes: number): string {
-  const units = ['B', 'kB', 'MB', 'GB', 'TB']
-  let [size, unit] = [bytes, 0]
-  for (; size >= 999.5 && unit < units.length - 1; unit++) size /= 1000
-  return `${Number(size.toPrecision(3))} ${units[unit]}`
 }
 
 export const showAmount = ({ lines, bytes }: Amount): string => `${count(lines, 'line')} (${showBytes(bytes)})`

@@ -1,10 +1,11 @@
 /** What `keep` and `erase` do before they destroy anything: they refuse doubtful options, say what would go, and ask. */
+
 import { InvalidArgumentError } from 'commander'
 import { escapeControls } from '../../../platform/text/controls.ts'
+import { showBytes } from '../../../protocol/display/files.ts'
 import type { Preview } from '../../../protocol/storage-tools.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
-import { showBytes } from './amounts.ts'
 
 export type Consent = { yes?: true; json?: true }
 

@@ -1,16 +1,17 @@
 /** `compasso storage`: what the files and channels hold, their policies, and the erasures. */
+
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
-import { keeperOf } from '../../../protocol/display/files.ts'
+import { keeperOf, showBytes } from '../../../protocol/display/files.ts'
 import { isUnchosen } from '../../../protocol/storage.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
-import { showBytes, showPolicy } from './amounts.ts'
+import { showPolicy } from './amounts.ts'
 import { reachServers } from './asking.ts'
 import { showProgress } from './receipt.ts'
 

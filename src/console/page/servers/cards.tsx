@@ -5,7 +5,7 @@ import { OF_PROCESSES } from '../../../protocol/display/troubles.ts'
 import { Remedy } from '../diagnosis.tsx'
 import { type Fact, Facts } from '../parts.tsx'
 import { ageOf, processNamed, t } from '../words.ts'
-import { bytes, figure, labelNamed, latencies, percent, toneOf, troubleNamed, whole } from './words.ts'
+import { bytes, figure, labelNamed, latencies, memory, percent, toneOf, troubleNamed, whole } from './words.ts'
 
 /** A buffer that is this full is marked. */
 const NEARLY_FULL = 0.8
@@ -44,7 +44,7 @@ export function ProcessCard({ process, facts = [], remark }: CardProps) {
   const all: Fact[] = [
     ...facts,
     ...(listener === undefined ? [] : factsOfListener(listener)),
-    [t('CPU · memory', 'CPU · memória'), `${percent(cpu)} · ${bytes(memoryBytes)}`],
+    [t('CPU · memory', 'CPU · memória'), `${percent(cpu)} · ${memory(memoryBytes)}`],
     ...Object.entries(connections).map(([kind, count]): Fact => [labelNamed(kind), whole(count)]),
     ...queues.map((queue): Fact => [labelNamed(queue.name), <Fullness {...queue} />]),
   ]
@@ -70,7 +70,7 @@ export function ProcessCard({ process, facts = [], remark }: CardProps) {
 }
 
 function Fullness({ name, length, limit }: Queue) {
-  const show = name.endsWith('_bytes') ? bytes : whole
+  const show = name.endsWith('_bytes') ? memory : whole
   return (
     <>
       {show(length)}{' '}

@@ -1,9 +1,10 @@
 /** The words and units of the page Servers. A value that is not known is a dash. */
 
 import type { Latency } from '../../../protocol/console/summary.ts'
+import { inByteUnit } from '../../../protocol/display/files.ts'
 import { OF_PROCESSES, type ProcessTrouble } from '../../../protocol/display/troubles.ts'
 import { nameOf } from '../diagnosis.tsx'
-import { duration, number, t } from '../words.ts'
+import { duration, locale, number, t } from '../words.ts'
 
 const orDash =
   <T>(show: (value: T) => string) =>
@@ -18,6 +19,12 @@ export const percent = orDash((share: number) => `${number(share * 100)} %`)
 export const latencies = orDash(({ p50, p99 }: Latency) => `${duration(p50)} · ${duration(p99)}`)
 
 export const bytes = orDash((count: number) => {
+  const { amount, unit } = inByteUnit(count)
+  return `${amount.toLocaleString(locale())} ${unit}`
+})
+
+/** Limits of memory are powers of two. */
+export const memory = orDash((count: number) => {
   const unit = Math.max(
     0,
     UNITS.findLastIndex((_, power) => count >= 1024 ** power),

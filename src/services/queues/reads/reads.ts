@@ -69,6 +69,7 @@ export type QueuePage = {
  * With `details`, a queue has its `oldest_lease`. If jobs are ready, `limited_by` names the setting that blocks them.
  * If no setting does and there is no lease, `untaken_ms` is the time for which no worker has asked for them.
  * Each of its [`troubles`](../operate/monitoring.md#queues-in-trouble) has a `kind`, and `since` in Unix ms.
+ * With `at_least`, it may be older.
  *
  * With `listener`, a queue has five more fields. `ready` counts the waiting jobs, including those in overdue leases of
  * native workers, but not those in the term's leases. `head` is the first ready job, or 0. `changed` is the position of

@@ -5,8 +5,8 @@
  * long enough.
  *
  * Each server watches by itself. No event or snapshot has its observations, so after a restart it counts from its first
- * one. Only `no_worker` and `dead_jobs` are dated by the state. All times are in ms, by the clock on which the servers
- * agree.
+ * one. Only `no_worker` and `dead_jobs` are dated by the state, unless they have `at_least`. All times are in ms, by
+ * the clock on which the servers agree.
  *
  * - `no_worker`: jobs could run, but for 5 s no worker has been active.
  * - `untaken_job`: workers have capacity, but have left the same next job for a minute.
@@ -63,6 +63,8 @@ type QueueObservation = {
   failedAt: number
   /** When a worker without a name was last seen at work. The state has that time only for the others. */
   workedAt: number
+  /** Whether `workedAt` is only the first observation, before which such a worker may have left at any time. */
+  isWorkGuessed: boolean
   /** Since when jobs have been ready at every observation while no worker was active, or NEVER. */
   untakenAt: number
   /** Likewise, since when no job has been closed or has reported progress, although the queue has workers. */
@@ -188,7 +190,10 @@ export function createWatch(
     // The time since which a condition has been true without a break, or NEVER.
     const onset = (isTrue: boolean, since: number): number => (isTrue ? Math.min(since, now) : NEVER)
 
-    if ((hasClosed || hasFailed) && Math.max(...queue.workers.values()) < seen.at) seen.workedAt = now
+    if (seen.silent?.worker === '' || ((hasClosed || hasFailed) && Math.max(...queue.workers.values()) < seen.at)) {
+      seen.workedAt = now
+      seen.isWorkGuessed = false
+    }
     seen.untakenAt = onset(needsWorker && !isLeased && !hasClosed && !hasFailed && !hasParked, seen.untakenAt)
     // `workers` has the times at which workers were last heard. Any sign of a worker restarts the count.
     if (seen.untakenAt < NEVER) seen.untakenAt = Math.max(seen.untakenAt, ...queue.workers.values())
@@ -214,7 +219,8 @@ export function createWatch(
     troublesOf(queue, now) {
       if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return []
       watched.add(queue)
-      const { workedAt, untakenAt, stalledAt, passedOver, rise, silent, silences } = observeQueue(queue, now)
+      const seen = observeQueue(queue, now)
+      const { workedAt, isWorkGuessed, untakenAt, stalledAt, passedOver, rise, silent, silences } = seen
       // Jobs may be slow by design: allow the queue's time limit, or twice the shorter of the last two silences.
       const toleratedMs = Math.max(LASTING_MS, queue.settings.timeout_ms ?? 0, 2 * Math.min(...silences))
       const silentAt = silent === undefined ? NEVER : leaseObservations.get(silent)!.aliveAt
@@ -224,7 +230,12 @@ export function createWatch(
         troubles.push({ kind: 'deadlock', since: cycle.since, job: cycle.job })
       if (now - untakenAt >= UNTAKEN_MS) {
         const unservedAt = Math.max(freeSince(queue), workedAt, ...queue.workers.values())
-        troubles.push({ kind: 'no_worker', since: Math.min(untakenAt, unservedAt) })
+        const isGuessed = isWorkGuessed && unservedAt === workedAt
+        troubles.push({
+          kind: 'no_worker',
+          since: Math.min(untakenAt, unservedAt),
+          ...(isGuessed && { at_least: true }),
+        })
       }
       if (passedOver?.hasLasted) troubles.push({ kind: 'untaken_job', since: passedOver.since, job: passedOver.job })
       if (now - stalledAt >= toleratedMs) troubles.push({ kind: 'no_progress', since: stalledAt })
@@ -235,8 +246,8 @@ export function createWatch(
       if (damaged !== undefined) troubles.push({ kind: 'damaged_jobs', job: damaged })
       const diverged = queue.waits?.records?.diverged.first?.[0]
       if (diverged !== undefined) troubles.push({ kind: 'diverged', job: diverged })
-      const deadAt = firstDeathIn(queue, now)
-      if (deadAt < NEVER) troubles.push({ kind: 'dead_jobs', since: deadAt })
+      const death = firstDeathIn(queue, now)
+      if (death.since < NEVER) troubles.push({ kind: 'dead_jobs', ...death })
       return troubles
     },
     leaseAgeOf(queue, now) {
@@ -287,6 +298,7 @@ const firstObservation = (
   failed,
   failedAt: 0,
   workedAt: workers.size === 0 && done + failed > 0 ? now : 0,
+  isWorkGuessed: true,
   untakenAt: NEVER,
   stalledAt: NEVER,
   passedOver: undefined,
