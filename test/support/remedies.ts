@@ -150,7 +150,7 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
     'src/store/directory/damage-tracker.ts': 'restore',
     'src/maintenance/backup/keys.ts': 'wrong folder',
     'src/cli/commands/doctor/files.ts': 'stray files',
-    'src/cli/commands/doctor/keys.ts': 'stray files',
+    'src/cli/commands/doctor/machine.ts': 'stray files',
     'src/maintenance/salvage/salvage.ts': 'salvage',
     'src/core/acks.ts': NEEDS_PEERS,
     'src/core/ref/restoring.ts': NEEDS_PEERS,

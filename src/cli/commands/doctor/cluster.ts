@@ -13,7 +13,9 @@ import { getJson } from '../../../platform/net/http.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { OF_CLUSTER, OF_PROCESSES, TROUBLE_OF_STATE } from '../../../protocol/display/troubles.ts'
 import { isMap } from '../../../protocol/envelope.ts'
+import { describeRules } from '../../../protocol/levels.ts'
 import { readReason } from '../../../protocol/read-reason.ts'
+import { isGated } from '../../../upgrade/gate.ts'
 import { readReport } from '../../cluster/amqp.ts'
 import { adviceForDocker, type Process, whyDown } from '../../cluster/down.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
@@ -25,18 +27,18 @@ import {
   diagnoseQuorum,
   diagnoseStandstill,
   lacksMajority,
+  type Row,
   readStatus,
   type Status,
   stateOf,
 } from '../../cluster/status.ts'
 import { Failure, hintFor } from '../../failure.ts'
 import { remedyOf } from '../../terminal/diagnosis.ts'
+import { rulesAmong } from '../status/rules.ts'
 import { judgeCaps } from './caps.ts'
 import { checkOwnClock, checkServerClock, offsetOfCluster, type TimedReply } from './clocks.ts'
 import { type Finding, findingOf, fine, warning, wrong } from './finding.ts'
-import { checkQueues } from './queues.ts'
-import { checkRules } from './rules.ts'
-import { checkSchedules } from './schedules.ts'
+import { checkQueues, checkSchedules } from './queues.ts'
 
 const WITHOUT_LOGIN = 'run this without COMPASSO_USER on a host of the cluster'
 
@@ -224,4 +226,15 @@ function versionFinding(versions: ReadonlyMap<string, ReadonlySet<string>>): Fin
   const described = [...versions].map(([one, servers]) => `${one} on ${[...servers].sort().join(', ')}`).join('; ')
   if (versions.size === 1 && versions.has(own)) return fine('versions', `${described}; this tool is ${own}`)
   return warning('versions', `${described}; this tool is ${own}`, 'run the same version everywhere')
+}
+
+/** Says whether an upgrade is finished. */
+function checkRules(rows: readonly Row[], isSingleNode: boolean): Finding[] {
+  const rules = rulesAmong(rows)
+  if (rules === null) return []
+  if (rules.level >= rules.knows) return [fine('rules', describeRules(rules))]
+  if (isGated(rules, rules.level)) return [wrong('rules', 'clients are refused', describeRules(rules))]
+  const how = isSingleNode ? 'restart the node' : 'run ref and every server in the new version'
+  const next = `to finish the upgrade, ${how} without HOLD_RULES; there is no way back then`
+  return [warning('rules', describeRules(rules), next)]
 }

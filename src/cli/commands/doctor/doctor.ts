@@ -49,9 +49,8 @@ const concernsSingleNode = ({ check, state }: Finding): boolean => state !== 'ok
 
 async function examine(): Promise<{ findings: Finding[]; speaksAsNode: boolean }> {
   const { checkCluster, probeAll } = await import('./cluster.ts')
-  const { checkConfig, checkData, checkNode, checkPorts } = await import('./machine.ts')
+  const { checkConfig, checkData, checkKeys, checkNode, checkPorts } = await import('./machine.ts')
   const { checkFiles } = await import('./files.ts')
-  const { checkKeys } = await import('./keys.ts')
   const { checkStorage } = await import('./storage.ts')
   const { checkListeners } = await import('./listeners.ts')
   const { checkForeignProcesses } = await import('./strangers.ts')

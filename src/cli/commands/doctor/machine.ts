@@ -1,15 +1,16 @@
-/** The checks of `doctor` that concern this machine: Node, environment variables, data directory, ports. */
+/** The checks of `doctor` that concern this machine: Node, environment variables, data directory, keys, ports. */
 
 import { constants, existsSync } from 'node:fs'
 import { access } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { packageFile, startCommand } from '../../../platform/base/installation.ts'
+import { commandName, packageFile, startCommand } from '../../../platform/base/installation.ts'
 import { nodeProblem, REQUIRED_NODE } from '../../../platform/base/oldest-node.ts'
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/config/config.ts'
 import { holderOf } from '../../../platform/disk/lock.ts'
 import { SILENT_HOLDER } from '../../../platform/disk/lock-socket.ts'
 import { serverFolders } from '../../../platform/disk/marks.ts'
 import { readSpace } from '../../../platform/disk/space.ts'
+import { findDamagedKeys } from '../../../platform/keys/client-keys.ts'
 import { listenerVariableOf } from '../../../platform/process/open-ports.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { showBytes } from '../../../protocol/display/files.ts'
@@ -144,4 +145,19 @@ export function busyPort(config: Config, port: number, owner: string, code: stri
       ? `stop that program, which is often RabbitMQ, or choose another ${variable}`
       : 'stop that program, or move all ports of the cluster: PORT_OFFSET=100'
   return wrong('ports', `port ${port} (${owner}) ${by}`, next)
+}
+
+export async function checkKeys({ keysDir }: Config): Promise<Finding[]> {
+  try {
+    return findDamagedKeys(keysDir).map(({ paths }) =>
+      warning(
+        'keys',
+        `${paths.join(' or ')} is damaged or was edited, so its key admits nobody`,
+        `move the file away, and make the key again: ${commandName()} keys add NAME`,
+      ),
+    )
+  } catch {
+    // This user may not read the keys.
+    return []
+  }
 }

@@ -6,6 +6,7 @@ import { describeRules } from '../../../protocol/levels.ts'
 import type { RefStatus } from '../../../protocol/status.ts'
 import { readInterval } from '../../arguments/numbers.ts'
 import type { FoundListener } from '../../cluster/listeners.ts'
+import { servicesOfGateway } from '../../cluster/services.ts'
 import {
   diagnoseStandstill,
   furthest,
@@ -21,10 +22,8 @@ import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
 import { describeListeners } from './listeners.ts'
-import { describeRoutes } from './routes.ts'
 import { rulesAmong } from './rules.ts'
 import { adviseOnServers, linesOf } from './troubles.ts'
-import { describeWorkers, readWorkers, type WorkerCounts } from './workers.ts'
 
 type Options = { watch?: number | true; json?: true }
 
@@ -184,4 +183,31 @@ function summary({ view, total, engine, servers }: RefStatus): string {
   if (view === null) return 'no view yet'
   const members = view.members.map(({ rank }) => rank).sort((a, b) => a - b)
   return `view ${view.number}, members ${members.join(', ')} ${of}, quorum ${view.quorum}`
+}
+
+/** Says which servers exchange their messages through the proxy. There is no line if all talk directly. */
+function describeRoutes(rows: readonly Row[]): string[] {
+  const pairs = new Set<string>()
+  for (const { rank, status } of rows)
+    for (const other of status?.throughProxy ?? []) pairs.add(`${Math.min(rank, other)} and ${Math.max(rank, other)}`)
+  if (pairs.size === 0) return []
+  const isAll = rows.length > 2 && pairs.size === (rows.length * (rows.length - 1)) / 2
+  return [`route: through the proxy between ${isAll ? 'all servers' : `servers ${[...pairs].join(', ')}`}`]
+}
+
+/** Name → the number of its workers at the console's broker; null if the console does not say. */
+type WorkerCounts = Record<string, number> | null
+
+/** The console knows the RPC workers, and needs no key for that. */
+async function readWorkers(): Promise<WorkerCounts> {
+  const counts = (await servicesOfGateway())?.flatMap(({ name, workers }) =>
+    workers === undefined ? [] : [[name, workers]],
+  )
+  return counts === undefined ? null : Object.fromEntries(counts)
+}
+
+/** One line, or none if no name is recorded. */
+function describeWorkers(counts: WorkerCounts = null): string[] {
+  const parts = Object.entries(counts ?? {}).map(([name, workers]) => `${name} ${workers === 0 ? 'none' : workers}`)
+  return parts.length === 0 ? [] : [`workers by name: ${parts.join(', ')}`]
 }
