@@ -152,7 +152,7 @@ test('faults during a copy', async (t) => {
     try {
       const [copy, dataDir] = [join(small, 'backup'), join(small, 'data')]
       fs.cpSync(folder, copy, { recursive: true })
-      await fails(['backup', copy], env, /is full; the backup takes \d\d(\.\d)? MB/)
+      await fails(['backup', copy], env, /is full; the backup takes \d\d\.\d MB/)
       assert.deepEqual(contentsIn(copy), contentsIn(folder))
       await succeeds(['backup', whole], env)
       await fails(['restore', whole], { ...env, DATA_DIR: dataDir }, /not finished: the disk of .* is full/)

@@ -124,3 +124,18 @@ test('three nodes that have passed through 0.4.0 get no limit of 0.3.0 back', { 
   assert.equal(await fill(node, ORDERS, 20), 10)
   assert.deepEqual(await askDoctor(node), [])
 })
+
+test('doctor, status, queues and the console all know a retry queue that has stopped', { skip }, async (t) => {
+  const retries = { 'message-ttl': 3_600_000, 'dead-letter-exchange': 'amq.direct' }
+  const { nodes, restartWith } = await plan(t, 1, retries, { 'max-length': 10 })
+  const node = nodes[0]!
+  await fill(node, ORDERS, 1)
+  await restartWith(PROGRAM)
+  const run = async (command: string): Promise<string> => (await compasso([command], node.env)).out
+  const read = async () => (await (await fetch(`${node.http}/queues`)).json()) as { worst: { expiry_stopped?: true }[] }
+  const troubled = await waitFor(async () => (await read()).worst[0], 'the trouble')
+  assert.equal(troubled.expiry_stopped, true)
+  assert.match(await run('queues'), /no worker or stopped retries/)
+  for (const command of ['doctor', 'status'])
+    assert.match(await run(command), /start a worker, unless it is a retry queue/)
+})
