@@ -78,7 +78,7 @@ export function describeAbsence(absence: Absence, who: string, where: string, co
   const doctor = `see ${commandName()} doctor`
   switch (absence) {
     case 'refused':
-      return { what: `no ${who} at ${where}`, advice: startAdvice(config) }
+      return { what: `no ${who} at ${where}`, advice: startAdvice(config, where) }
     case 'silent':
       return { what: `no answer from the ${who} at ${where} within ${LIMIT_MS / 1000} s`, advice: doctor }
     case 'other':

@@ -47,8 +47,14 @@ export function starterOf(config: Config): string {
   return isOfOtherUser(config) ? `its service, or as the owner of its data, ${command}` : command
 }
 
-/** The advice for an address at which nothing listens. */
-export function startAdvice(config?: Config): string {
+/** The command that starts this node would not start a peer whose ports have another offset. */
+const hasOtherOffset = ({ peers, brokerPort, proxyOutPort, refPort }: Config, urls: string): boolean =>
+  peers.length > 1 && ![brokerPort, proxyOutPort, refPort].some((port) => new RegExp(`:${port}\\b`).test(urls))
+
+/** The advice for an address at which nothing listens. @param urls such addresses of ZeroMQ, in one text */
+export function startAdvice(config?: Config, urls?: string): string {
+  if (config !== undefined && urls?.startsWith('tcp:') && hasOtherOffset(config, urls))
+    return 'start that node as before, with its own DATA_DIR and PORT_OFFSET'
   if (config === undefined || shapeOf(config) === 'launcher')
     return `is the cluster running? Start it with ${isInImage() ? nodeCommand() : startCommand()}`
   const what = hasNodes(config) ? 'is a node running there?' : 'is the cluster running?'

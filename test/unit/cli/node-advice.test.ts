@@ -1,8 +1,10 @@
-/** What a single node tells its operator is true for a single node. */
+/** What a node tells its operator is true for that node. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { describeAbsence } from '../../../src/cli/cluster/probe.ts'
 import { warning } from '../../../src/cli/commands/doctor/finding.ts'
 import { type AuditCounts, describeAudit } from '../../../src/cli/commands/status/audit.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
 import type { Logger } from '../../../src/platform/logger/logger.ts'
 import { createDamageTracker } from '../../../src/store/directory/damage-tracker.ts'
 
@@ -35,4 +37,11 @@ test('status says that it counts the requests which dropped jobs', () => {
   assert.deepEqual(describeAudit({ key_refused: 3, jobs_dropped: 2 } as AuditCounts), [
     'security: refused keys 3, 2 requests dropped or purged jobs',
   ])
+})
+
+test("a peer with other ports is not to be started with this node's command", () => {
+  const config = loadConfig({ PEERS: '127.0.0.1:100,127.0.0.1:200', PORT_OFFSET: '100', DATA_DIR: '/nonexistent' })
+  const [own, other] = config.brokerUrls.map((url) => describeAbsence('refused', 'broker', url, config).advice)
+  assert.match(own!, /for example with .* node$/)
+  assert.equal(other, 'start that node as before, with its own DATA_DIR and PORT_OFFSET')
 })
