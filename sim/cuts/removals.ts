@@ -52,6 +52,8 @@ export class Removals {
   readonly #floors = new Map<string, number>()
   /** The lines of the erasures that earlier compactions have completed. */
   readonly #erased = new Set<Entry>()
+  /** For each line that an erasure has named, the last position of the first such erasure. */
+  readonly #erasedUpTo = new Map<Entry, number>()
   /** K33: the lines that have lost jobs, as the files have them now. */
   readonly #trimmed = new Map<Entry, Entry>()
   /** K37: for each missing message, the compaction that has removed it; 0 if it was erased, or that rule did not hold. */
@@ -75,6 +77,8 @@ export class Removals {
       check.fail(`${invariant}: after cut ${cut.cut}, line ${line.n} of ${file} ${what}`)
     const erasures = cut.erasures.map((erasure) => ({ erasure, ...linesOf(erasure, entries) }))
     const mustGo = new Set(erasures.flatMap(({ named }) => named))
+    for (const { erasure, named } of erasures)
+      for (const entry of named) if (!this.#erasedUpTo.has(entry)) this.#erasedUpTo.set(entry, erasure.upTo)
     // K13: a user removes no line that also tells of somebody else's job.
     for (const one of erasures.filter(({ erasure }) => isByUser(erasure) && !cut.trims))
       one.related = one.related.filter((entry) => jobsIn(entry).every((job) => mustGo.has(entries[job - 1]!)))
@@ -234,9 +238,12 @@ export class Removals {
       // A user cannot prove to own a job whose message is gone unrecorded. The receipt counts its result.
       const isProven = (entry: Entry): boolean =>
         !isByUser(erasure) || jobsIn(entry).every((job) => !wereMissing.has(job) || isKnown(entry, job))
+      // Nor does a real server hand out a job after the end of its erasure, so it would not have written such a result.
+      const mustLeave = (message: Entry, { line }: Entry): boolean =>
+        named.includes(message) && line.n <= (wasErased(message) ? this.#erasedUpTo.get(message)! : line.n)
       const isLeft = (entry: Entry): boolean =>
         !this.missing.has(entry.line.n) &&
-        (!this.#trimmed.has(entry) || this.#jobsLeftIn(entry).some((job) => named.includes(entries[job - 1]!)))
+        (!this.#trimmed.has(entry) || this.#jobsLeftIn(entry).some((job) => mustLeave(entries[job - 1]!, entry)))
       const outlivesMessage = (entry: Entry): boolean =>
         jobsIn(entry).some((job) => wereMissing.has(job) && isKnown(entry, job))
       if (results.some(outlivesMessage)) countFault(world, 'result erased without its message')
