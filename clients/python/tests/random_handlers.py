@@ -8,7 +8,7 @@ import json
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, cast
 
@@ -50,10 +50,12 @@ def perform_in_thread(effect: Data, path: str, caller: Any) -> None:
 async def perform_in_task(effect: Data, path: str, caller: Any) -> None:
     with noting(effect, path, caller.id):
         work = asyncio.Future[None]() if effect["hangs"] else asyncio.create_task(asyncio.sleep(effect["ms"] / 1000))
-        while not (effect["heeds"] or work.done()):
-            with suppress(asyncio.CancelledError):
-                await asyncio.shield(work)
-        await work
+        while not work.done():
+            if effect["heeds"] and caller.signal.is_set():
+                raise InterruptedError
+            # The time limit of a run cancels its task.
+            with nullcontext() if effect["heeds"] else suppress(asyncio.CancelledError):
+                await asyncio.wait([work], timeout=0.02)
 
 
 perform: Callable[[Data, str, Any], Any] = perform_in_thread if STYLE == "threads" else perform_in_task

@@ -9,7 +9,7 @@ from .._removed import RemovedFromJob
 
 
 class Job(BaseJob[Payload], RemovedFromJob):
-    """A message of the queue's channel, for one attempt. It has no `signal`: its handler's task is cancelled."""
+    """A message of the queue's channel, for one attempt. To stop it, the worker cancels its handler's task."""
 
     _has_own_task = True
 
@@ -17,3 +17,5 @@ class Job(BaseJob[Payload], RemovedFromJob):
         self, item: Data, lease: int, signal: threading.Event | None = None, origin: Origin | None = None
     ) -> None:
         super().__init__(item, lease, origin)
+        self.signal = signal or threading.Event()
+        """As with threads. A workflow's cancellation only sets this, so a slow step should check `is_set()`."""
