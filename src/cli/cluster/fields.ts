@@ -2,7 +2,6 @@ import { escapeControls } from '../../platform/text/controls.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import {
   findChangedNumber,
-  findRoundedMeta,
   hasPayloads,
   keepDigits,
   makeExact,
@@ -125,8 +124,6 @@ export const isPayloadField = (service: KnownService | null, name: string): bool
 
 /** Like `readValue`, but JSON in the place of a payload stays exact. Any other text is a payload too: a text. */
 function readField(service: KnownService, field: Field, text: string): unknown {
-  const rounded = field.name === 'meta' && isPayloadField(service, 'payload') ? findRoundedMeta(text) : null
-  if (rounded !== null) throw misuse(rounded)
   if (!isPayloadField(service, field.name)) return readValue(field, text)
   const data = { [field.name]: parseField(field.name, text) }
   if (data[field.name] === undefined) return text

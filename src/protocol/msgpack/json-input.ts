@@ -1,7 +1,7 @@
 /** Reads the payloads in JSON that people and programs send. */
 import { type Data, isMap } from '../envelope.ts'
 import { quote, type Refusal, refuse } from '../errors.ts'
-import { IN_REQUESTS, META_IN_REQUESTS, type PayloadField, placesOf, within } from '../payload/fields.ts'
+import { IN_REQUESTS, type PayloadField, PLAIN_IN_REQUESTS, placesOf, within } from '../payload/fields.ts'
 import { BadPayload, Payload } from '../payload/payload.ts'
 import { membersAt, nextToken, restorePayloads, valueAt } from '../payload/text.ts'
 import { PayloadError, packJson, wasDoubtful } from './from-json.ts'
@@ -44,7 +44,7 @@ export const hasPayloads = (service: string, data: unknown): data is Data =>
  * Replaces the payloads in the data of a request by exact ones.
  * @param json the text that `JSON.parse` has made the data of
  * @param holder where the text has the object whose `field` is the data; without it, the whole text is the data
- * @returns why one cannot be a payload, or why a `meta` would change, or null
+ * @returns why one cannot be a payload, or why a number would be rounded, or null
  */
 export function makeExact(
   service: string,
@@ -59,7 +59,7 @@ export function makeExact(
       : restorePayloads({ [holder.field]: data }, json, holder.start, [within(holder.field, places)], read)
   try {
     restore(placesOf(IN_REQUESTS, service), fromValidJson)
-    if (hasLongNumber(data)) restore(placesOf(META_IN_REQUESTS, service), parseMeta)
+    if (hasLongNumber(data)) restore(placesOf(PLAIN_IN_REQUESTS, service), parsePlain)
     return null
   } catch (error) {
     if (error instanceof PayloadError) return refuse(error.code, error.message)
@@ -100,15 +100,17 @@ function isChanged(token: string): boolean {
   return /^-?\d+$/.test(token) && String(number) !== token && BigInt(number) !== BigInt(token)
 }
 
-/** The numbers of a job's `meta` are stored as floats. @returns why that would change its JSON, or null */
-export function findRoundedMeta(json: string, field = 'meta'): string | null {
+export const describeRounded = (field: string, digits: string): string =>
+  `${field} has a number beyond 2^53, which would be rounded: ${quote(digits)}; send it as text`
+
+/** For a value whose numbers are stored as floats. @returns why that would change its JSON, or null */
+export function findRounded(json: string, field: string): string | null {
   const changed = json.match(TEXT_OR_NUMBER)?.find(isChanged)
-  if (changed === undefined) return null
-  return `${field} has a number beyond 2^53, which would be rounded: ${quote(changed)}; send it as text`
+  return changed === undefined ? null : describeRounded(field, changed)
 }
 
-function parseMeta(json: string, field: string): unknown {
-  const rounded = findRoundedMeta(json, field)
+function parsePlain(json: string, field: string): unknown {
+  const rounded = findRounded(json, field)
   if (rounded !== null) throw new PayloadError(rounded)
   return JSON.parse(json)
 }

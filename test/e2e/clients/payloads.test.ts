@@ -204,11 +204,16 @@ test('every way in refuses an integer that a meta would round', async () => {
   assert.match(String(await exchange(`{"service":"enqueue","data":{"channel":"metas",${job}}}`)), rounded)
   assert.match((await compasso(['enqueue', 'metas', '1', '--meta', `{"id":${id}}`], env)).errors, rounded)
   assert.match((await compasso(['call', 'enqueue', 'metas', '1', `meta={"id":${id}}`], env)).errors, rounded)
+  const jobs = [{ payload: new Map([[1, BigInt(id)]]) }, { payload: 1, meta: { id: BigInt(id) } }]
+  await assert.rejects(client.call('enqueue', { channel: 'metas', jobs }), rounded)
+  const progress = `{"queue":"metas","lease":1,"progress":[{"n":1,"value":${id}}]}`
+  assert.match(await rpc('queue.extend', progress), /progress.0.value has a number beyond 2\^53/)
   assert.deepEqual((await client.call('history', { channel: 'metas' })).items, [])
 
   const meta = { float: 2 ** 60, text: id }
   const { n } = JSON.parse(await rpc('enqueue', JSON.stringify({ channel: 'metas', payload: 1, meta }))).result
   assert.deepEqual((await queue.get(n))!.meta, meta)
+  assert.deepEqual((await queue.get((await queue.add(BigInt(id), { meta })).n))!.meta, meta)
 })
 
 test("a plug-in's field is no payload, even in a service called enqueue", async (t) => {

@@ -6,7 +6,7 @@ import { CallError } from '../../../client/error.ts'
 import { type Data, isMap, parseJson } from '../../../protocol/envelope.ts'
 import { type ExtensionOptions, SENDER_EXTENSIONS } from '../../../protocol/job-fields.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { findRoundedMeta } from '../../../protocol/msgpack/json-input.ts'
+import { findRounded } from '../../../protocol/msgpack/json-input.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { readTime } from '../../../protocol/time.ts'
 import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
@@ -101,7 +101,7 @@ function readDue(text: string): Date {
 function readMeta(text: string): Data {
   const meta = parseJson(text)
   if (!isMap(meta)) throw new InvalidArgumentError(`it must be a JSON object, such as '{"trace": "4bf9"}'.`)
-  const rounded = findRoundedMeta(text, 'it')
+  const rounded = findRounded(text, 'it')
   if (rounded !== null) throw new InvalidArgumentError(`${rounded}.`)
   return meta
 }
